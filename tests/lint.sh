@@ -57,7 +57,7 @@ MYPYPATH=node/python/src PYTHONPATH=$tools/typing python3 -m mypy --strict --cac
     --follow-imports silent tests/src/bin/measure/families/client.py
 lint ruff check --no-cache tests/guide
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null tests/guide
-lint shellcheck node/packaging/install.sh node/src/app/apply/agent.sh tests/guide.sh tests/guide/boot.sh
+lint shellcheck node/packaging/install.sh node/src/app/deploy/apply/agent.sh tests/guide.sh tests/guide/boot.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,busy,cached_models,celery_jobs,dramatiq_jobs}.py \
     {failovers,nodes,pipelines,queues,servers,spread,table,writer}.py writers
@@ -77,7 +77,7 @@ cp tests/search_libraries/node/* "$tools/search"
 timeout 120 npm install --silent --ignore-scripts --prefix "$tools/search"
 (cd "$tools/search" && lint "$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck \
     --target esnext --module nodenext --types node main.js)
-for page in sim/src/trace/page node/src/doors/http/page; do
+for page in sim/src/trace/page node/src/protocols/http/page; do
     # TypeScript knows the names that a browser defines, and checks them.
     lint "$tools/node_modules/.bin/eslint" --config "$rules" --rule 'no-undef: off' "$page"/*.js
     lint "$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2025 --module es2022 "$page"/*.js

@@ -171,14 +171,14 @@ fn compare(what: &str, config: &EngineConfig, source: &Crdt, receiver: &mut Crdt
     let mut bytes = 0;
     while let Some(at) = next {
         let mut ask = Vec::new();
-        let mut piece = Vec::new();
+        let mut chunk = Vec::new();
         let begun = ProcessTime::now();
         receiver.ask(&at, &mut ask);
-        source.piece(&ask, config.limits.chunk_bytes, &mut piece).expect("the request is sound");
-        let taken = receiver.take_piece(&at, &piece, source.seen(), &mut Vec::new());
+        source.chunk(&ask, config.limits.chunk_bytes, &mut chunk).expect("the request is sound");
+        let taken = receiver.take_chunk(&at, &chunk, source.seen(), &mut Vec::new());
         next = taken.expect("the piece is sound").expect("it has this position").next;
         trips += 1;
-        bytes = bytes + ask.len() + piece.len();
+        bytes = bytes + ask.len() + chunk.len();
         longest = longest.max(begun.elapsed());
     }
     assert_eq!(receiver.digest(), source.digest(), "a comparison repairs all");

@@ -173,7 +173,7 @@ pub(crate) struct BufferPool {
 
 impl BufferPool {
     /// The number of buffers that are kept, at most.
-    const MOST: usize = 2;
+    const MAX: usize = 2;
     /// The capacities of these buffers.
     const SIZES: RangeInclusive<usize> = 256 << 10..=2 << 20;
 
@@ -193,7 +193,7 @@ impl BufferPool {
         if Self::SIZES.contains(&buffer.capacity()) && buffer.capacity() <= self.largest {
             buffer.clear();
             self.kept.insert(0, core::mem::take(buffer));
-            self.kept.truncate(Self::MOST);
+            self.kept.truncate(Self::MAX);
         }
     }
 }

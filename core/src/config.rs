@@ -137,9 +137,9 @@ impl EngineConfig {
 
     /// How long a backup may hold the writes of a partition back. A healthy cluster needs a commit
     /// and a round trip, which take far less than an election timeout. The writes that have waited
-    /// keep half of their patience.
+    /// keep half of their request timeout.
     pub(crate) fn longest_hold(&self) -> Span {
-        Span((2 * self.timing.election_timeout.0).min(self.timing.patience.0 / 2))
+        Span((2 * self.timing.election_timeout.0).min(self.timing.request_timeout.0 / 2))
     }
 
     /// How long the transfer of `bytes` may take. Timeouts are extended by it.
@@ -225,17 +225,17 @@ pub struct Limits {
     pub snapshot_bytes: usize,
     /// Unanswered commands of a client, before it is Busy.
     pub client_pending: usize,
-    /// Unanswered reads of a client, before it is Busy. Their answers may be large. Eight times as
-    /// many may be open if a replica here shows that the further answers are small.
+    /// Unanswered reads of a client, before it is Busy. Their replies may be large. Eight times as
+    /// many may be open if a replica here shows that the further replies are small.
     pub client_reads: usize,
-    /// Bytes of answers to a client, before it is Busy: a few milliseconds at 10 Gbit/s. Counts
-    /// unsent answers and the expected ones of open commands.
+    /// Bytes of replies to a client, before it is Busy: a few milliseconds at 10 Gbit/s. Counts
+    /// unsent replies and the expected ones of open commands.
     pub client_bytes: usize,
     /// Unanswered forwarded commands of a partition, before it is Busy.
     pub outbox: usize,
     /// Bytes of these forwarded commands, before the partition is Busy.
     pub outbox_bytes: usize,
-    /// Bytes of expected answers to forwarded commands of a partition: a few milliseconds at 10
+    /// Bytes of expected replies to forwarded commands of a partition: a few milliseconds at 10
     /// Gbit/s. Further commands wait.
     pub forwarded_bytes: usize,
     /// Unsent bytes to another node, before its commands are refused. Answers share the connection
@@ -243,7 +243,7 @@ pub struct Limits {
     pub peer_bytes: usize,
     /// Reads of a partition that wait for a round trip, a lease or an entry, before it is Busy.
     pub waiting_reads: usize,
-    /// Bytes of the answers to these reads, found or expected, before the partition is Busy.
+    /// Bytes of the replies to these reads, found or expected, before the partition is Busy.
     pub waiting_bytes: usize,
     /// Bytes of the largest command.
     pub command_bytes: usize,
@@ -358,7 +358,7 @@ pub struct Timing {
     /// are extended accordingly.
     pub slow_bytes: u64,
     /// How long a command waits for a leader before it fails.
-    pub patience: Span,
+    pub request_timeout: Span,
     /// How long a sync may take before the engine transfers its leaderships.
     pub disk_stall: Span,
     /// With [`Fsync::Interval`], how long entries may wait for a sync.
@@ -368,7 +368,7 @@ pub struct Timing {
     /// How often the replicas of a changed partition compare their digests, and how often eventual
     /// replicas send each other a summary.
     pub scrub_every: Span,
-    /// The greatest staleness of reads by READONLY clients. The answer includes all writes that
+    /// The greatest staleness of reads by READONLY clients. The reply includes all writes that
     /// were acknowledged earlier than this. With 0, leaders answer such reads.
     pub max_staleness: Span,
     /// How many milliseconds a node's wall clock may be ahead of those of a majority. Beyond that,
@@ -383,10 +383,10 @@ impl Timing {
         Span(4 * self.resend_every.0)
     }
 
-    /// How long a waiting command pauses between tries. It gets at least eight in its patience,
-    /// however slow resends are.
+    /// How long a waiting command pauses between tries. It gets at least eight in its request
+    /// timeout, however slow resends are.
     pub(crate) fn retry_pause(&self) -> Span {
-        Span((self.resend_every.0 / 4).min(self.patience.0 / 8))
+        Span((self.resend_every.0 / 4).min(self.request_timeout.0 / 8))
     }
 }
 
@@ -400,7 +400,7 @@ impl Default for Timing {
             drift_ppm: 1_000,
             resend_every: Span::millis(250),
             slow_bytes: 8_000,
-            patience: Span::millis(5_000),
+            request_timeout: Span::millis(5_000),
             disk_stall: Span::millis(1_000),
             sync_every: Span::millis(500),
             rebalance_after: Span::millis(5_000),

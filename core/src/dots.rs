@@ -21,7 +21,7 @@ pub struct Dot {
 
 impl Dot {
     /// The highest sequence number. It leaves room, so that counting on never overflows.
-    pub const MOST: u64 = 1 << 62;
+    pub const MAX: u64 = 1 << 62;
 
     /// Appends `actor u64 | sequence u64`.
     pub fn put(self, out: &mut Vec<u8>) {
@@ -32,7 +32,7 @@ impl Dot {
     /// Reads what [`Dot::put`] wrote.
     pub fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let dot = Self { actor: Actor(reader.u64()?), sequence: reader.u64()? };
-        if (1..=Self::MOST).contains(&dot.sequence) { Ok(dot) } else { Err(Malformed) }
+        if (1..=Self::MAX).contains(&dot.sequence) { Ok(dot) } else { Err(Malformed) }
     }
 }
 
@@ -126,14 +126,14 @@ impl Seen {
     /// Reads what [`Seen::put`] wrote. Refuses runs that are out of order, overlap or touch.
     pub fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let mut runs = BTreeMap::new();
-        let mut least = Dot::default();
+        let mut min = Dot::default();
         for _ in 0..reader.u32()? {
             let first = Dot::take(reader)?;
             let last = reader.u64()?;
-            if first < least || !(first.sequence..=Dot::MOST).contains(&last) {
+            if first < min || !(first.sequence..=Dot::MAX).contains(&last) {
                 return Err(Malformed);
             }
-            least = Dot { sequence: last + 2, ..first };
+            min = Dot { sequence: last + 2, ..first };
             runs.insert(first, last);
         }
         Ok(Self { runs })
@@ -170,9 +170,9 @@ mod tests {
             let mut seen = Seen::default();
             let mut model = BTreeSet::new();
             for step in 0..30_u64 {
-                let chance = xxhash_rust::xxh3::xxh3_64_with_seed(&step.to_le_bytes(), seed);
-                let first = dot(chance % 3, 1 + (chance >> 8) % 40);
-                let last = first.sequence + (chance >> 16) % 6;
+                let rng = xxhash_rust::xxh3::xxh3_64_with_seed(&step.to_le_bytes(), seed);
+                let first = dot(rng % 3, 1 + (rng >> 8) % 40);
+                let last = first.sequence + (rng >> 16) % 6;
                 let before = seen.clone();
                 seen.insert_run(first, last);
                 model.extend((first.sequence..=last).map(|at| dot(first.actor.0, at)));

@@ -31,8 +31,8 @@ pub enum Task {
     EventualWrite,
     /// A transaction that writes there.
     EventualTransaction,
-    /// The piece of a transaction across partitions, if it flushes a keyspace.
-    FlushingPiece,
+    /// The chunk of a transaction across partitions, if it flushes a keyspace.
+    FlushingWriteSet,
     /// A search for the orphans of one eventual key.
     Orphans,
 }

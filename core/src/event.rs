@@ -6,10 +6,10 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use core::net::SocketAddr;
 
-use crate::ids::{Actor, ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::headroom::Resource;
+use crate::ids::{Actor, Boot, ClientId, Epoch, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::ring::Level;
-use crate::room::Resource;
 use crate::time::WallTime;
 
 /// An event that a reader of the trace wants to know.
@@ -42,12 +42,12 @@ pub enum Event {
     TornTail { file: FileId, offset: u64 },
     /// Bytes that had been synced have a wrong checksum.
     Damaged { file: FileId, offset: u64 },
-    /// Another node knows a later life of this node than its disk does. The disk was wiped or
+    /// Another node knows a later boot of this node than its disk does. The disk was wiped or
     /// restored to an older state. Partitions that were not repaired since count as damaged.
-    Forgot { told_by: NodeId, life: Life, known: Life },
-    /// The log holds writes of a later life of this node than its disk knows. A life above that one
+    Forgot { told_by: NodeId, boot: Boot, known: Boot },
+    /// The log holds writes of a later boot of this node than its disk knows. A boot above that one
     /// begins.
-    Outlived { life: Life, later: Life },
+    Outlived { boot: Boot, later: Boot },
     /// All replicas of a partition are blank, so the partition is new. This replica takes part in
     /// it.
     Born { partition: PartitionId },
@@ -130,7 +130,7 @@ pub enum Event {
     /// notice.
     MessagesLost { from: NodeId },
     /// A client gets `UNKNOWN`, because the outcome of its write is lost.
-    AnswerLost { client: ClientId },
+    ReplyLost { client: ClientId },
     /// An element may be lost: it was taken for a client that has disconnected, and the outcome is
     /// lost too.
     ElementLost { partition: PartitionId },

@@ -18,11 +18,11 @@ pub struct EngineId(pub u8);
 
 impl NodeId {
     /// The highest id.
-    pub const MOST: Self = Self(10_000);
+    pub const MAX: Self = Self(10_000);
 
     /// Whether a node can have this id.
     pub fn is_possible(self) -> bool {
-        (1..=Self::MOST.0).contains(&self.0)
+        (1..=Self::MAX.0).contains(&self.0)
     }
 }
 
@@ -41,7 +41,7 @@ impl PartitionId {
     /// cluster has eventual keyspaces.
     pub(crate) const USERS_COPY: Self = Self(u32::MAX - 1);
     /// The highest id of a partition. A cursor of SCAN has 16 bits for it.
-    pub const MOST: Self = Self(u16::MAX as u32);
+    pub const MAX: Self = Self(u16::MAX as u32);
 
     /// The engine that has the partition on every node, of `engines` engines.
     #[inline]
@@ -161,20 +161,20 @@ impl BatchId {
     }
 }
 
-/// A life: one run of a node's process. The number grows with every start, and is durable before
-/// any message carries it. If a disk was lost, two lives may have the same number; their lower 32
+/// A boot: one run of a node's process. The number grows with every start, and is durable before
+/// any message carries it. If a disk was lost, two boots may have the same number; their lower 32
 /// bits differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Life(pub u64);
+pub struct Boot(pub u64);
 
-impl Life {
-    /// The life with this number, which is below 2^32. `salt` is random for each life.
+impl Boot {
+    /// The boot with this number, which is below 2^32. `salt` is random for each boot.
     #[must_use]
     pub const fn new(number: u64, salt: u32) -> Self {
         Self(number << 32 | salt as u64)
     }
 
-    /// The number of the life: that of the first log segment it wrote.
+    /// The number of the boot: that of the first log segment it wrote.
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0 >> 32

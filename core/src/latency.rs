@@ -12,7 +12,7 @@ const SHORTEST: u64 = 1_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Times {
     /// The total duration of all calls: from the turn of the request to the end of that of the
-    /// answer.
+    /// reply.
     pub spent: Span,
     /// The number of calls that failed with an error.
     pub failed: u64,

@@ -3,7 +3,6 @@
 
 extern crate alloc;
 
-mod answer_budget;
 pub mod budget;
 pub mod bytes;
 pub mod cluster;
@@ -17,6 +16,7 @@ pub mod engine;
 mod entry;
 pub mod event;
 mod eventual;
+pub mod headroom;
 pub mod ids;
 pub mod latency;
 mod lineage;
@@ -29,10 +29,10 @@ mod quorum;
 mod raft;
 pub mod rdb;
 mod replica;
+mod reply_budget;
 pub mod resp;
 pub mod ring;
 pub mod rng;
-pub mod room;
 mod rope;
 mod session;
 pub mod start;
@@ -45,7 +45,7 @@ pub use config::VERSION;
 pub use engine::{Admission, Engine, EventualView, Recovery, ReplicaView, Role, Standing, Turn};
 pub use event::{Event, Liveness};
 pub use ids::{
-    ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,
+    Boot, ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, NodeId, PartitionId, Term,
 };
 pub use outputs::{
     AppliedFlush, Buffers, DiskBatch, DiskOp, DiskRead, FileId, FinalSave, Given, Outputs, Pool,

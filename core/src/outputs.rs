@@ -382,13 +382,13 @@ impl Buffers {
         self.filled.clear();
     }
 
-    /// Like [`Buffers::drain`], but no number keeps a buffer of more than `most` bytes. A few such
+    /// Like [`Buffers::drain`], but no number keeps a buffer of more than `max` bytes. A few such
     /// buffers serve all numbers.
-    pub fn drain_sharing(&mut self, most: usize, mut visit: impl FnMut(u32, &mut Vec<u8>)) {
+    pub fn drain_sharing(&mut self, max: usize, mut visit: impl FnMut(u32, &mut Vec<u8>)) {
         let mut spare = core::mem::take(&mut self.spare);
         self.drain(|id, buffer| {
             visit(id, buffer);
-            if buffer.capacity() > most {
+            if buffer.capacity() > max {
                 buffer.clear();
                 let fits = spare.len() < SPARE && buffer.capacity() <= SPARE_BYTES;
                 spare.extend(fits.then_some(core::mem::take(buffer)));

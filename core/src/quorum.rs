@@ -8,7 +8,7 @@ use crate::ids::{Epoch, Index, NodeId};
 use crate::time::Span;
 
 /// The most voters that a partition can have.
-pub(crate) const MOST_VOTERS: usize = 16;
+pub(crate) const MAX_VOTERS: usize = 16;
 
 /// The members of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Config {
 impl Config {
     pub(crate) fn of(voters: &[NodeId]) -> Self {
         assert!(!voters.is_empty(), "a partition without voters can decide nothing");
-        assert!(voters.len() <= MOST_VOTERS, "more voters than a partition can have");
+        assert!(voters.len() <= MAX_VOTERS, "more voters than a partition can have");
         Self { voters: voters.to_vec(), ..Self::default() }
     }
 
@@ -107,7 +107,7 @@ impl Config {
     /// The highest index that a majority has reached; during a change, of both sets.
     pub(crate) fn agreed(&self, reached: impl Fn(NodeId) -> Index) -> Index {
         let median = |nodes: &[NodeId]| {
-            let mut indices = [Index(0); MOST_VOTERS];
+            let mut indices = [Index(0); MAX_VOTERS];
             for (slot, node) in indices.iter_mut().zip(nodes) {
                 *slot = reached(*node);
             }
@@ -134,7 +134,7 @@ impl Config {
     pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let mut list = || -> Result<Vec<NodeId>, Malformed> {
             let count = reader.u8()?;
-            if usize::from(count) > MOST_VOTERS {
+            if usize::from(count) > MAX_VOTERS {
                 return Err(Malformed);
             }
             // Numbers of nodes index buffers, so each must be in range.
@@ -280,8 +280,8 @@ mod tests {
 
     #[test]
     fn a_configuration_with_impossible_node_numbers_is_malformed() {
-        let most = NodeId::MOST.0;
-        for (number, is_known) in [(0, false), (1, true), (most, true), (most + 1, false)] {
+        let max = NodeId::MAX.0;
+        for (number, is_known) in [(0, false), (1, true), (max, true), (max + 1, false)] {
             let config = Config { outgoing: nodes(&[number]), ..Config::of(&nodes(&[1])) };
             let mut buffer = Vec::new();
             config.put(&mut buffer);

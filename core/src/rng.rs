@@ -20,9 +20,9 @@ impl Seed {
 
 /// A stream of random numbers for one purpose.
 #[derive(Clone, Debug)]
-pub struct Chance(ChaCha8Rng);
+pub struct Rng(ChaCha8Rng);
 
-impl Chance {
+impl Rng {
     /// Stream number `purpose` of `seed`.
     pub fn new(seed: Seed, purpose: u64) -> Self {
         let mut rng = ChaCha8Rng::from_seed(seed.0);
@@ -35,16 +35,16 @@ impl Chance {
         self.0.next_u64()
     }
 
-    /// A number in `0..=most`. The range includes `most`, so it cannot be empty.
-    pub fn up_to(&mut self, most: u64) -> u64 {
+    /// A number in `0..=most`. The range includes `max`, so it cannot be empty.
+    pub fn up_to(&mut self, max: u64) -> u64 {
         // The bias of a 128-bit product is below 2^-64 for each value, which is negligible.
-        ((u128::from(self.bits()) * (u128::from(most) + 1)) >> 64) as u64
+        ((u128::from(self.bits()) * (u128::from(max) + 1)) >> 64) as u64
     }
 
     /// A number in `least..=most`.
-    pub fn between(&mut self, least: u64, most: u64) -> u64 {
-        assert!(least <= most, "the range must not be empty");
-        least + self.up_to(most - least)
+    pub fn between(&mut self, min: u64, max: u64) -> u64 {
+        assert!(min <= max, "the range must not be empty");
+        min + self.up_to(max - min)
     }
 
     /// True with a probability of `parts` / `whole`.

@@ -13,7 +13,7 @@ pub(crate) use ::bytes::Bytes;
 use crate::bytes::{patch_u32, put_bytes, put_u32};
 
 /// Shorter parts are cheaper to copy than to share.
-const LEAST_SHARED: usize = 256;
+const MIN_SHARED: usize = 256;
 /// A shorter tail stays in one piece of memory with what follows, which spares its reader a copy.
 const LONG_TAIL: usize = 512 << 10;
 
@@ -48,7 +48,7 @@ impl Rope {
     }
 
     pub(crate) fn push(&mut self, part: Bytes) {
-        if part.len() < LEAST_SHARED {
+        if part.len() < MIN_SHARED {
             return self.tail.extend_from_slice(&part);
         }
         self.share_tail();
@@ -98,11 +98,11 @@ impl Rope {
         self.append(content);
     }
 
-    /// Removes its first contiguous bytes, at most `most`.
-    pub(crate) fn pop_front(&mut self, most: usize) -> Bytes {
+    /// Removes its first contiguous bytes, at most `max`.
+    pub(crate) fn pop_front(&mut self, max: usize) -> Bytes {
         self.share_tail();
         let Some(first) = self.shared.front_mut() else { return Bytes::new() };
-        let front = first.split_to(most.min(first.len()));
+        let front = first.split_to(max.min(first.len()));
         self.shared.pop_front_if(|first| first.is_empty());
         self.shared_len -= front.len();
         front

@@ -25,11 +25,11 @@ pub(crate) const SPARE_PLACES: usize = 32;
 /// How long a surplus connection has for its first bytes. Probes send theirs at once.
 pub(crate) const LOOK: Duration = Duration::from_secs(1);
 /// Surplus connections whose first bytes are awaited.
-const MOST_LOOKS: usize = 128;
+const MAX_LOOKS: usize = 128;
 /// The same while files are scarce. These connections borrow from the reserve of HTTP.
-const MOST_LOOKS_WITHOUT_FILES: usize = 4;
+const MAX_LOOKS_WITHOUT_FILES: usize = 4;
 /// Accepted connections that wait for a place: as many as the backlog of a port holds.
-const MOST_WAITING: usize = 1_024;
+const MAX_WAITING: usize = 1_024;
 /// The starts of the HTTP requests that count as probes.
 const PROBES: [&str; 4] = ["GET /health", "GET /status", "GET /stats", "GET /metrics"];
 
@@ -83,8 +83,8 @@ impl Admission {
             lacking_memory: Tally::default(),
             refused: AtomicU64::new(0),
             spare_places: Arc::new(Semaphore::new(SPARE_PLACES)),
-            looks: Arc::new(Semaphore::new(MOST_LOOKS)),
-            looks_without_files: Arc::new(Semaphore::new(MOST_LOOKS_WITHOUT_FILES)),
+            looks: Arc::new(Semaphore::new(MAX_LOOKS)),
+            looks_without_files: Arc::new(Semaphore::new(MAX_LOOKS_WITHOUT_FILES)),
         }
     }
 
@@ -93,9 +93,9 @@ impl Admission {
         self.sockets[usize::from(engine.0)].clone()
     }
 
-    /// The limit that keeps new clients out now. Each engine takes `most` Redis clients.
-    pub(crate) fn reached(&self, most: usize) -> Option<Limit> {
-        if self.sockets.iter().any(|it| it.count() >= most) || self.lacking_place.count() > 0 {
+    /// The limit that keeps new clients out now. Each engine takes `max` Redis clients.
+    pub(crate) fn reached(&self, max: usize) -> Option<Limit> {
+        if self.sockets.iter().any(|it| it.count() >= max) || self.lacking_place.count() > 0 {
             Some(Limit::MaxClients)
         } else if self.lacking_memory.count() > 0 {
             Some(Limit::Memory)
@@ -130,8 +130,8 @@ impl Admission {
     }
 
     /// Whether a further accepted connection may wait for a place.
-    pub(crate) fn has_room_to_wait(&self) -> bool {
-        self.lacking_place.count() < MOST_WAITING
+    pub(crate) fn has_headroom_to_wait(&self) -> bool {
+        self.lacking_place.count() < MAX_WAITING
     }
 
     /// Waits for the right to keep a surplus connection until its first bytes arrive.

@@ -9,14 +9,14 @@ use crate::settings::Settings;
 use crate::system;
 
 /// The bound on a machine with very little memory.
-const LEAST: u64 = 1 << 20;
+const MIN: u64 = 1 << 20;
 
 /// The sizes that no request may exceed, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bounds {
-    /// A request at any door.
+    /// A request at any listener.
     pub request: usize,
-    /// An answer, and what one write builds. See [`Limits::result_bytes`].
+    /// A reply, and what one write builds. See [`Limits::result_bytes`].
     pub result: usize,
 }
 
@@ -41,7 +41,7 @@ impl Bounds {
 
     fn with_result(bytes: u64) -> Self {
         let Limits { command_bytes, result_bytes, .. } = Limits::default();
-        let result = result_bytes.min(1 << bytes.max(LEAST).ilog2());
+        let result = result_bytes.min(1 << bytes.max(MIN).ilog2());
         Self { request: command_bytes.min(result), result }
     }
 
@@ -50,8 +50,8 @@ impl Bounds {
         Limits { command_bytes: self.request, result_bytes: self.result, ..Limits::default() }
     }
 
-    /// The most values in a request or an answer that a door holds one by one. Each takes far more
-    /// memory there than on the wire.
+    /// The most values in a request or a reply that a listener holds one by one. Each takes far
+    /// more memory there than on the wire.
     pub(crate) fn values(self) -> usize {
         self.result / 64
     }

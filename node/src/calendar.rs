@@ -6,7 +6,7 @@ use time::{OffsetDateTime, UtcDateTime};
 
 const NANOS_IN_MS: i128 = 1_000_000;
 /// A Unix time from here on is in milliseconds: in seconds, it would be after the year 5000.
-const LEAST_MILLIS: u64 = 100_000_000_000;
+const MIN_MILLIS: u64 = 100_000_000_000;
 
 /// A time in the format of RFC 3339, in UTC.
 pub fn show(WallTime(millis): WallTime) -> String {
@@ -36,7 +36,7 @@ fn unix_millis(text: &str) -> Option<u64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let whole = whole.parse().ok().filter(|_| fraction.bytes().all(|it| it.is_ascii_digit()))?;
     match whole {
-        0..LEAST_MILLIS => Some(whole * 1_000 + format!("{fraction:0<3.3}").parse::<u64>().ok()?),
-        _ => (whole < 1_000 * LEAST_MILLIS).then_some(whole),
+        0..MIN_MILLIS => Some(whole * 1_000 + format!("{fraction:0<3.3}").parse::<u64>().ok()?),
+        _ => (whole < 1_000 * MIN_MILLIS).then_some(whole),
     }
 }

@@ -5,7 +5,7 @@ mod ceiling;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use driftless_core::budget::{Budget, Heap, Holder};
-use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::headroom::{Capacity, Policy, Usage};
 use driftless_core::{EngineId, Instant};
 
 use crate::capacity::ceiling::Ceiling;
@@ -60,8 +60,8 @@ impl Capacities {
     /// Changes it to a value for all nodes, which may be meant for larger machines.
     pub(crate) fn set_memory_within_own(&self, bytes: u64) {
         let own = self.state().own_max_memory;
-        let most = self.bound.map_or(u64::MAX, |_| self.derived().max(own));
-        self.change_memory(bytes.min(most));
+        let max = self.bound.map_or(u64::MAX, |_| self.derived().max(own));
+        self.change_memory(bytes.min(max));
     }
 
     fn change_memory(&self, bytes: u64) {
@@ -78,7 +78,7 @@ impl Capacities {
         }
     }
 
-    /// Bytes that the files may take on a volume with this room.
+    /// Bytes that the files may take on a volume with this headroom.
     pub(crate) fn disk(&self, volume: u64) -> u64 {
         if self.max_disk > 0 { volume.min(self.max_disk) } else { volume }
     }
@@ -89,7 +89,7 @@ impl Capacities {
         self.state().usages[usize::from(engine.0)].log = bytes;
     }
 
-    /// Takes what an engine uses, and returns its capacity on a volume with this room.
+    /// Takes what an engine uses, and returns its capacity on a volume with this headroom.
     pub(crate) fn exchange(&self, engine: EngineId, usage: Usage, volume: u64) -> Capacity {
         let mut state = self.state();
         let own = usize::from(engine.0);

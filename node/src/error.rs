@@ -96,7 +96,7 @@ pub enum NodeError {
     /// The running nodes have another value of a setting.
     #[error(
         "setting {name}: this node has {}, {} {}: {}", shown(ours), nodes(peers), shown(theirs),
-        if *most { format!("use {}", shown(theirs)) } else { "all nodes need the same".to_owned() }
+        if *max { format!("use {}", shown(theirs)) } else { "all nodes need the same".to_owned() }
     )]
     Disagreement {
         /// Name of the setting.
@@ -108,7 +108,7 @@ pub enum NodeError {
         /// The nodes with that value.
         peers: Vec<u32>,
         /// Whether they are more than the nodes with the value of this node.
-        most: bool,
+        max: bool,
     },
     /// A running node with another data directory has the same number.
     #[error(

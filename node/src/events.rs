@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
 use driftless_core::event::{Flush, MoveStep, Rise, StepDown};
+use driftless_core::headroom::Resource;
 use driftless_core::ids::Epoch;
-use driftless_core::room::Resource;
 use driftless_core::{
-    ClientId, EngineId, Event, FileId, Index, Instant, Life, Liveness, NodeId, PartitionId, Span,
+    Boot, ClientId, EngineId, Event, FileId, Index, Instant, Liveness, NodeId, PartitionId, Span,
     Term, WallTime,
 };
 use tracing::Level;
@@ -93,9 +93,9 @@ events! {
     Event::Forgot { told_by, .. } =>
         WARN "the data directory was wiped or replaced by an older copy: this node votes again once \
               other nodes have sent what is missing" told_by;
-    Event::Outlived { life, later } =>
+    Event::Outlived { boot, later } =>
         WARN "the log has writes of a later run of this node than the data directory: the directory is \
-              an older copy" life later;
+              an older copy" boot later;
     Event::Born { partition } => DEBUG "a new partition begins" partition;
 
     // Replication.
@@ -166,7 +166,7 @@ events! {
     Event::DatagramMalformed { from } => DEBUG "dropped gossip that cannot be decoded" from;
 
     // Clients.
-    Event::AnswerLost { client } =>
+    Event::ReplyLost { client } =>
         WARN "the outcome of a client's write is unknown" client;
     Event::ElementLost { partition } =>
         WARN "an element that was taken for a disconnected client may be lost" partition;
@@ -198,7 +198,7 @@ macro_rules! numbers {
         })*
     };
 }
-numbers!(ClientId Epoch Index Life NodeId PartitionId Term);
+numbers!(ClientId Epoch Index Boot NodeId PartitionId Term);
 
 impl Field for u32 {
     fn shown(self) -> impl tracing::Value + Display {

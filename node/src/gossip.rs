@@ -13,19 +13,19 @@ use driftless_recording::{MembershipInput, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep_until;
 
-use crate::clock::Clock;
 use crate::events;
 use crate::inbox::{Inbox, Note};
 use crate::link::{Addresses, Links};
 use crate::net::Datagrams;
-use crate::status::{DoorPorts, NodeStatus, announced_host};
+use crate::status::{ListenerPorts, NodeStatus, announced_host};
+use crate::system::clock::Clock;
 
-/// The datagram by which `driftless apply` checks a firewall. It needs no secret, and its answer is
+/// The datagram by which `driftless apply` checks a firewall. It needs no secret, and its reply is
 /// no longer than it is.
 #[doc(hidden)]
 pub const PORT_QUESTION: &[u8] = b"driftless: is this port open?";
 #[doc(hidden)]
-pub const PORT_ANSWER: &[u8] = b"driftless: it is";
+pub const PORT_REPLY: &[u8] = b"driftless: it is";
 const DATAGRAM_BYTES: usize = 65_536;
 /// The most that any release accepts as the words of a node about itself.
 const ABOUT_BYTES: usize = 256;
@@ -111,7 +111,7 @@ impl Gossip {
                 _ = &mut leave => leaving = true,
                 datagram = self.socket.receive(&mut buffer) => match datagram {
                     Ok((length, from)) if buffer[..length] == *PORT_QUESTION => {
-                        self.socket.send(from, PORT_ANSWER).await;
+                        self.socket.send(from, PORT_REPLY).await;
                     }
                     Ok(datagram) => received = Some(datagram),
                     // The system reports here that nothing received an earlier datagram. Probes
@@ -130,7 +130,7 @@ impl Gossip {
         let addresses = members.map(|member| {
             let host = announced_host(&member.about, member.address);
             let node_port = member.address.port();
-            let DoorPorts { clients, cluster, .. } = DoorPorts::from_bytes(&member.about);
+            let ListenerPorts { clients, cluster, .. } = ListenerPorts::from_bytes(&member.about);
             NodeAddress { node: member.node, host, port: cluster, clients, node_port }
         });
         let addresses: Vec<_> = addresses.collect();
@@ -208,7 +208,7 @@ impl Gossip {
 }
 
 /// What this node tells the others about itself. Each release skips unknown words.
-pub(crate) fn about(ports: DoorPorts, name: Option<&str>, host: Option<&str>) -> Vec<u8> {
+pub(crate) fn about(ports: ListenerPorts, name: Option<&str>, host: Option<&str>) -> Vec<u8> {
     let host = host.map_or_default(|host| format!(" host={host}"));
     let name = name.map_or_default(|name| format!(" name={name}"));
     [ports.to_bytes(), format!(" level={}{name}{host}", Level::SPOKEN.0).into_bytes()].concat()
@@ -245,11 +245,11 @@ mod tests {
 
     #[test]
     fn a_node_that_announces_no_level_speaks_the_first() {
-        let ports = DoorPorts { clients: 6_379, ..DoorPorts::default() };
+        let ports = ListenerPorts { clients: 6_379, ..ListenerPorts::default() };
         assert_eq!(announced_level(&ports.to_bytes()), Level::FIRST);
         assert_eq!(announced_level(&about(ports, None, None)), Level::SPOKEN);
         assert_eq!(
-            DoorPorts::from_bytes(&about(ports, Some("a"), Some("b"))).clients,
+            ListenerPorts::from_bytes(&about(ports, Some("a"), Some("b"))).clients,
             ports.clients
         );
     }

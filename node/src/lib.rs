@@ -1,22 +1,18 @@
 //! The node of Driftless: sockets, files, threads and settings around the deterministic core.
 
 mod admission;
-pub mod answer;
 pub mod backup;
 mod bounds;
 pub mod calendar;
 mod capacity;
-pub mod clock;
 pub mod crypto;
 pub mod disk;
 #[doc(hidden)]
 pub mod documents;
-mod doors;
 pub mod engine;
 pub mod error;
 mod events;
 pub mod gossip;
-mod history;
 mod inbox;
 #[doc(hidden)]
 pub mod indexes;
@@ -29,23 +25,21 @@ mod memory;
 pub mod net;
 pub mod node;
 pub mod offline;
-pub mod overview;
 mod passwords;
-pub mod ports;
 pub mod proto;
+mod protocols;
 mod recording;
+pub mod reply;
 mod runtime_settings;
 mod s3;
 mod saves;
 pub mod settings;
 #[doc(hidden)]
 pub mod standalone;
-mod status;
+pub mod status;
 #[doc(hidden)]
 pub mod system;
 pub mod tls;
 pub mod unicode;
-pub mod usage;
-pub mod value;
 
 pub use error::NodeError;

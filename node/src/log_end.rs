@@ -28,10 +28,10 @@ impl LogEnd {
         write: impl FnOnce(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
     ) {
         let Some(zeros) = self.padding().before_sync(file) else { return };
-        let piece = |at| IoSlice::new(&ZEROS[..ZEROS.len().min((zeros.end - at) as usize)]);
-        let mut pieces: Vec<_> = zeros.clone().step_by(ZEROS.len()).map(piece).collect();
+        let chunk = |at| IoSlice::new(&ZEROS[..ZEROS.len().min((zeros.end - at) as usize)]);
+        let mut chunks: Vec<_> = zeros.clone().step_by(ZEROS.len()).map(chunk).collect();
         // The records fit, so a full volume is no error yet. The sync reports a broken disk.
-        if let Err(error) = write(zeros.start, &mut pieces) {
+        if let Err(error) = write(zeros.start, &mut chunks) {
             tracing::debug!(?file, %error, "cannot write zeros ahead of the log");
         }
     }

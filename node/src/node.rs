@@ -124,7 +124,7 @@ pub async fn run(
     };
     let Some(settled) = unless_stopped(&mut stop, settling).await? else { return Ok(()) };
     settled?;
-    let _open = node.open_doors(lobby, ports.doors, ports.sentinel, gossip.seeds.clone());
+    let _open = node.open_listeners(lobby, ports.listeners, ports.sentinel, gossip.seeds.clone());
     let mut report = |stage| report(stage, &node.settings, &recovered);
     report(Stage::Open);
     let local = LocalClients::new(node.inboxes.clone());
@@ -259,7 +259,8 @@ impl Node {
             return Err(NodeError::TooOld { address });
         }
         self.links.listen_for_members().await;
-        // A peer may be given by the address of any of its doors. Its answer names the right one.
+        // A peer may be given by the address of any of its listeners. Its reply names the right
+        // one.
         cluster.seeds = silent.iter().copied().chain(found).collect();
         Ok((cluster, silent))
     }
@@ -271,7 +272,7 @@ impl Node {
                 .map(|seconds| Duration::from_secs(seconds.into()));
         disks.retain_for(period, self.runtime_settings.capacities.disk(u64::MAX));
         let retention = disks.retain_after_flush(after_flush);
-        self.runtime_settings.retention.set(retention).expect("no engine or door has started");
+        self.runtime_settings.retention.set(retention).expect("no engine or listener has started");
     }
 
     /// Stores the settings that a later start may leave out, and recalls earlier backups.

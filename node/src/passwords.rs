@@ -27,11 +27,11 @@ pub(crate) use needs::Needs;
 use queue::Queue;
 
 /// Cached passwords.
-const MOST_CACHED: usize = 4096;
+const MAX_CACHED: usize = 4096;
 /// Memory of one hash, in KiB. Larger hashes match nothing.
-const MOST_MEMORY: u32 = 256 << 10;
+const MAX_MEMORY: u32 = 256 << 10;
 /// Rounds of one hash.
-const MOST_ROUNDS: u32 = 16;
+const MAX_ROUNDS: u32 = 16;
 /// A hash that matches nothing. Checking it makes an unknown user as slow as a known one.
 const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$bm9ib2R5IGlzIGhlcmU$\
                       WUxpdHMgaXMgbm90IGEgaGFzaCBvZiBhbnl0aGluZyE";
@@ -82,7 +82,7 @@ impl Passwords {
     /// the note at once if the password is cached.
     pub(crate) fn ask(&self, from: &Arc<Inbox>, peer: &str, work: SecretWork) {
         let job = Job { from: from.clone(), work };
-        let Some(job) = self.checker.answer_if_cached(job) else { return };
+        let Some(job) = self.checker.reply_if_cached(job) else { return };
         let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host).to_owned();
         if let Err(SendError((_, job))) = self.jobs.send((host, job)) {
             job.refuse();
@@ -105,16 +105,16 @@ fn serve(checker: &Checker, requests: &Receiver<(String, Job)>) {
     loop {
         let Ok(first) = queue.is_empty().then(|| requests.recv()).transpose() else { return };
         for (host, job) in first.into_iter().chain(requests.try_iter()) {
-            let Some(job) = checker.answer_if_cached(job) else { continue };
+            let Some(job) = checker.reply_if_cached(job) else { continue };
             queue.push(host, checker.identify(&job.work), job).unwrap_or_else(Job::refuse);
         }
         let Some(mut place) = queue.pop() else { continue };
         let job = place.jobs.pop_front().expect("a place has a job");
         checker.check_all(&job.from, &job.work);
-        // Only a correct password saves its twins the work. Otherwise, the time of an answer could
+        // Only a correct password saves its twins the work. Otherwise, the time of a reply could
         // reveal that two names are both unknown.
         let twins = std::mem::take(&mut place.jobs);
-        place.jobs.extend(twins.into_iter().filter_map(|twin| checker.answer_if_cached(twin)));
+        place.jobs.extend(twins.into_iter().filter_map(|twin| checker.reply_if_cached(twin)));
         queue.put_back(place).into_iter().for_each(Job::refuse);
     }
 }
@@ -147,7 +147,7 @@ impl Checker {
 
     /// Answers a job whose password is cached. Returns any other job.
     #[cfg(not(madsim))]
-    fn answer_if_cached(&self, job: Job) -> Option<Job> {
+    fn reply_if_cached(&self, job: Job) -> Option<Job> {
         let [secret] = &job.work.secrets[..] else { return Some(job) };
         let found = self.find_in_cache(&hash_input(secret), &secret.against);
         if found.is_none() {
@@ -197,7 +197,7 @@ impl Checker {
         }
         let at = hashes.iter().position(|hash| matches(given, hash))?;
         let mut cached = self.cached();
-        if cached.len() >= MOST_CACHED {
+        if cached.len() >= MAX_CACHED {
             cached.clear();
         }
         cached.insert(hashes[at].clone(), hmac::sign(&self.key, given.as_bytes()));
@@ -238,9 +238,9 @@ pub(crate) fn matches(given: &str, hash: &str) -> bool {
     let Ok(hash) = PasswordHash::new(hash) else { return false };
     // A small node takes the hashes that nodes make, and those within an eighth of its memory.
     let memory = crate::system::memory_limit().map_or(u64::MAX, |bound| bound.bytes);
-    let most = ((memory / 8) >> 10).clamp(32 << 10, MOST_MEMORY.into());
+    let max = ((memory / 8) >> 10).clamp(32 << 10, MAX_MEMORY.into());
     let modest = Params::try_from(&hash)
-        .is_ok_and(|params| u64::from(params.m_cost()) <= most && params.t_cost() <= MOST_ROUNDS);
+        .is_ok_and(|params| u64::from(params.m_cost()) <= max && params.t_cost() <= MAX_ROUNDS);
     modest && Argon2::default().verify_password(given.as_bytes(), &hash).is_ok()
 }
 
@@ -316,7 +316,7 @@ mod tests {
         let known =
             [hash(&hash_input(&secret(password("right"), &[], false))).expect("it is hashed")];
         let right = Some(vec![SecretOutcome::Match(Some(0))]);
-        let count = 2 * queue::MOST_OF_ONE_HOST as u64;
+        let count = 2 * queue::MAX_OF_ONE_HOST as u64;
         (0..count).for_each(|at| ask(at, "10.0.0.1:1", "right", &known));
         (0..count).for_each(|at| assert_eq!(outcome(at), right, "login {at}"));
         // The password of this one was cached on its way to the thread, which then has no work.

@@ -17,14 +17,14 @@ use driftless_recording::{EXTENSION, Recorder, Sink, first_line, frame};
 use crate::disk::{create_directory, private_file};
 use crate::error::NodeError;
 use crate::settings::Settings;
-use crate::usage::volume;
+use crate::system::usage::volume;
 
 /// Bytes that may wait for the disk: half a second at 1 Gbit/s.
 const WAITING_BYTES: u64 = 64 << 20;
 /// A recording leaves this much of its volume free, because the log may be on the same one.
 const SPARE_BYTES: u64 = 256 << 20;
 /// How long the start and the end of a node wait for the disk of the recording.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The recording of this process. Dropping it waits for the blocks that were handed over.
 #[derive(Debug)]
@@ -156,10 +156,10 @@ impl State {
         }
     }
 
-    /// Waits, within [`PATIENCE`], until fewer than `bytes` wait for the disk.
+    /// Waits, within [`TIMEOUT`], until fewer than `bytes` wait for the disk.
     fn wait_until_below(&self, bytes: u64) {
         let begun = Instant::now();
-        while self.waiting.load(Ordering::Relaxed) >= bytes && begun.elapsed() < PATIENCE {
+        while self.waiting.load(Ordering::Relaxed) >= bytes && begun.elapsed() < TIMEOUT {
             std::thread::park_timeout(Duration::from_millis(1));
         }
     }

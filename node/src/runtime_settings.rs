@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use driftless_core::config::MAXMEMORY_OF_ALL_NODES;
-use driftless_core::room::Policy;
+use driftless_core::headroom::Policy;
 use tokio::sync::Semaphore;
 
 use crate::admission::{Admission, Limit};
@@ -44,26 +44,26 @@ pub(crate) struct RuntimeSettings {
     pub(crate) host: OnceLock<Arc<dyn Host>>,
     engines: usize,
     bounds: Bounds,
-    most_clients: AtomicUsize,
+    max_clients: AtomicUsize,
     client_output_bytes: AtomicUsize,
     /// In seconds; 0: no limit.
     client_timeout: AtomicU64,
     /// In seconds; 0: no probes.
     tcp_keepalive: AtomicU64,
-    doors: Mutex<Doors>,
+    listeners: Mutex<Listeners>,
 }
 
-/// The ports other than Redis's, each with places for `most` clients.
+/// The ports other than Redis's, each with places for `max` clients.
 #[derive(Debug)]
-struct Doors {
-    most: usize,
+struct Listeners {
+    max: usize,
     places: Vec<Arc<Semaphore>>,
 }
 
 impl RuntimeSettings {
     /// The values that the node starts with.
     pub(crate) fn new(settings: &Settings) -> Self {
-        let most = settings.own.max_clients as usize;
+        let max = settings.own.max_clients as usize;
         let capacities = Capacities::new(settings);
         let bounds = Bounds::of(settings);
         let engines = usize::from(settings.shared.engines);
@@ -77,11 +77,11 @@ impl RuntimeSettings {
             capacities,
             engines,
             bounds,
-            most_clients: most.into(),
+            max_clients: max.into(),
             client_output_bytes: settings.own.client_output_bytes.into(),
             client_timeout: u64::from(settings.own.client_timeout).into(),
             tcp_keepalive: u64::from(settings.own.tcp_keepalive).into(),
-            doors: Mutex::new(Doors { most, places: Vec::new() }),
+            listeners: Mutex::new(Listeners { max, places: Vec::new() }),
         }
     }
 
@@ -94,8 +94,11 @@ impl RuntimeSettings {
         let number = value.parse::<u64>().unwrap_or(0);
         match name {
             "maxclients" => {
-                self.most_clients.store(number as usize, Ordering::Relaxed);
-                self.doors.lock().unwrap_or_else(PoisonError::into_inner).resize(number as usize);
+                self.max_clients.store(number as usize, Ordering::Relaxed);
+                self.listeners
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .resize(number as usize);
             }
             "client-output-bytes" => {
                 self.client_output_bytes.store(number as usize, Ordering::Relaxed);
@@ -139,15 +142,15 @@ impl RuntimeSettings {
     /// Limits for the clients of one engine.
     pub(crate) fn client_limits(&self) -> ClientLimits {
         ClientLimits {
-            count: self.most_clients().div_ceil(self.engines),
+            count: self.max_clients().div_ceil(self.engines),
             output_bytes: self.client_output_bytes.load(Ordering::Relaxed),
             command_bytes: self.bounds.request,
         }
     }
 
     /// The setting `max-clients`.
-    pub(crate) fn most_clients(&self) -> usize {
-        self.most_clients.load(Ordering::Relaxed)
+    pub(crate) fn max_clients(&self) -> usize {
+        self.max_clients.load(Ordering::Relaxed)
     }
 
     /// The limit that keeps new clients out now.
@@ -157,21 +160,21 @@ impl RuntimeSettings {
 
     /// Places for the clients of one port.
     pub(crate) fn places(&self) -> Arc<Semaphore> {
-        let mut doors = self.doors.lock().unwrap_or_else(PoisonError::into_inner);
-        let places = Arc::new(Semaphore::new(doors.most));
-        doors.places.push(places.clone());
+        let mut listeners = self.listeners.lock().unwrap_or_else(PoisonError::into_inner);
+        let places = Arc::new(Semaphore::new(listeners.max));
+        listeners.places.push(places.clone());
         places
     }
 }
 
-impl Doors {
+impl Listeners {
     /// Changes the number of places. Connected clients stay, so surplus places go when their
     /// clients leave.
-    fn resize(&mut self, most: usize) {
-        let before = std::mem::replace(&mut self.most, most);
+    fn resize(&mut self, max: usize) {
+        let before = std::mem::replace(&mut self.max, max);
         for places in &self.places {
-            places.add_permits(most.saturating_sub(before));
-            let owed = before.saturating_sub(most);
+            places.add_permits(max.saturating_sub(before));
+            let owed = before.saturating_sub(max);
             let owed = owed - places.forget_permits(owed);
             if let Ok(owed @ 1..) = u32::try_from(owed) {
                 let places = places.clone();
@@ -191,21 +194,21 @@ mod tests {
 
     #[tokio::test]
     async fn surplus_places_go_when_their_clients_leave() {
-        let mut doors = Doors { most: 3, places: vec![Arc::new(Semaphore::new(3))] };
-        let places = doors.places[0].clone();
+        let mut listeners = Listeners { max: 3, places: vec![Arc::new(Semaphore::new(3))] };
+        let places = listeners.places[0].clone();
         let mut taken = Vec::new();
         for _ in 0..3 {
             taken.push(places.clone().acquire_owned().await.unwrap());
         }
-        doors.resize(1);
+        listeners.resize(1);
         tokio::task::yield_now().await;
         taken.truncate(1);
         tokio::task::yield_now().await;
         assert_eq!(places.available_permits(), 0, "one of three places remains, and is taken");
         taken.clear();
         assert_eq!(places.available_permits(), 1);
-        doors.resize(5);
-        doors.resize(5);
+        listeners.resize(5);
+        listeners.resize(5);
         assert_eq!(places.available_permits(), 5, "the same change twice has no further effect");
     }
 }

@@ -29,12 +29,12 @@ pub trait Host: Debug + Send + Sync {
     fn restricts_default(&self) -> bool;
 
     /// The keys with which the engine begins, if its disk is empty. Runs on its thread, before it
-    /// reads that disk. Without `maxmemory`, they may take `most` bytes. `progress` gets the bytes
+    /// reads that disk. Without `maxmemory`, they may take `max` bytes. `progress` gets the bytes
     /// of a file that are read, and all of them.
     fn first_keys(
         &self,
         config: &EngineConfig,
-        most: u64,
+        max: u64,
         progress: &dyn Fn(u64, u64),
     ) -> io::Result<Option<FirstKeys>>;
 

@@ -1,12 +1,11 @@
-//! The status of this node and of the cluster, as its doors report it. The owners of the facts copy
-//! them here from time to time, so a reader never delays an engine.
+//! The status of this node and of the cluster, as its listeners report it. The owners of the facts
+//! copy them here from time to time, so a reader never delays an engine.
 
 mod announced;
 mod apart;
 mod backups;
 mod catch_up;
 mod crossings;
-mod door_ports;
 mod drift;
 mod early_clients;
 mod eventual;
@@ -14,10 +13,13 @@ mod feeds;
 mod footprints;
 mod health;
 mod histories;
+pub(crate) mod history;
 pub(crate) mod indexes;
+mod listener_ports;
 mod loading;
 mod machine_zone;
 mod names;
+pub mod overview;
 mod page_clients;
 mod progress;
 mod recent_errors;
@@ -33,11 +35,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use driftless_core::cluster::Cluster;
 use driftless_core::command::CommandId;
 use driftless_core::engine::{AcrossCounts, Counts, Kind, Vitals};
+use driftless_core::headroom::{Occupancy, Resource};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::Partitioning;
 use driftless_core::ring::{Ring, State};
-use driftless_core::room::{Occupancy, Resource};
 use driftless_core::{
     Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span, store,
 };
@@ -46,7 +48,6 @@ use tokio::sync::{Notify, watch};
 pub(crate) use announced::{Announced, Schedule, TlsUse};
 pub(crate) use backups::{BackupFile, Backups};
 pub(crate) use backups::{BackupListing, ListedBackup};
-pub(crate) use door_ports::DoorPorts;
 pub(crate) use driftless_core::engine::{Health, Obstacle};
 pub(crate) use early_clients::{EarlyClient, EarlyClients};
 pub(crate) use eventual::{
@@ -55,20 +56,21 @@ pub(crate) use eventual::{
 pub(crate) use footprints::Footprint;
 pub(crate) use health::named;
 pub(crate) use histories::HistoryFacts;
+pub(crate) use listener_ports::ListenerPorts;
 pub(crate) use loading::{Loading, Reading};
 pub(crate) use names::announced_host;
 pub(crate) use page_clients::PageClient;
 pub(crate) use progress::Progress;
 pub(crate) use recent_errors::AgedError;
 
-use crate::clock;
 use crate::log_end::LogEnd;
+use crate::system::clock;
 
 /// Greatest age of an engine's facts while the engine takes turns.
 pub(crate) const UPDATE_EVERY: Span = Span::millis(200);
 
 /// The keyspace of HTTP, gRPC and lines.
-pub(crate) const KEYSPACE_OF_DOORS: Keyspace = Keyspace(0);
+pub(crate) const KEYSPACE_OF_LISTENERS: Keyspace = Keyspace(0);
 
 /// The status of a node.
 #[derive(Debug)]
@@ -147,12 +149,12 @@ pub(crate) struct EngineFacts {
     /// Bytes of log on disk.
     pub log_bytes: u64,
     /// The limits of the node, and what counts towards them.
-    pub room: Option<Occupancy>,
+    pub headroom: Option<Occupancy>,
     /// What the node has run out of.
     pub full: Option<Resource>,
     /// Counters since the start.
     pub counts: Counts,
-    /// Errors in answers to clients, by their first word.
+    /// Errors in replies to clients, by their first word.
     pub errors: Vec<(String, u64)>,
     /// Clients refused because of the limit.
     pub refused_clients: u64,
@@ -223,8 +225,8 @@ pub(crate) struct MemberFacts {
     pub address: SocketAddr,
     /// The verdict of gossip.
     pub liveness: Liveness,
-    /// The ports of its doors.
-    pub ports: DoorPorts,
+    /// The ports of its listeners.
+    pub ports: ListenerPorts,
     /// The name that its operator has given it.
     pub name: Option<String>,
     /// When gossip last considered it alive, in seconds since 1970.
@@ -350,7 +352,7 @@ impl NodeStatus {
             behind: behind(engine),
             clients: engine.clients(),
             log_bytes: engine.log_bytes(),
-            room: engine.room(),
+            headroom: engine.headroom(),
             full: engine.full(),
             counts: engine.counts(),
             errors: engine.errors().to_vec(),
@@ -397,7 +399,7 @@ impl NodeStatus {
                 (Liveness::Alive, _) | (_, None) => now,
                 (_, Some(before)) => before.seen,
             };
-            let ports = DoorPorts::from_bytes(&member.about);
+            let ports = ListenerPorts::from_bytes(&member.about);
             let (address, liveness) = (member.address, member.liveness);
             let name = names::announced(&member.about);
             lock(&self.hosts).insert(member.node, names::Host::of(&member.about, address));
@@ -436,16 +438,16 @@ impl NodeStatus {
         Some(facts.partitions[at])
     }
 
-    /// Whether the keyspace of the doors is eventual.
-    pub(crate) fn has_eventual_doors(&self) -> bool {
-        lock(&self.ring).eventual_keyspaces().has(KEYSPACE_OF_DOORS)
+    /// Whether the keyspace of the listeners is eventual.
+    pub(crate) fn has_eventual_listeners(&self) -> bool {
+        lock(&self.ring).eventual_keyspaces().has(KEYSPACE_OF_LISTENERS)
     }
 
     /// The leader of a key's partition, or the first node of an eventual one. If it is unknown, the
     /// node that the ring prefers.
     pub(crate) fn server_of(&self, key: &[u8]) -> NodeId {
         let ring = self.ring();
-        let partition = ring.partitioning_for(KEYSPACE_OF_DOORS).partition_of(key);
+        let partition = ring.partitioning_for(KEYSPACE_OF_LISTENERS).partition_of(key);
         let server = if ring.is_eventual(partition) {
             self.first_of(partition)
         } else {
@@ -462,7 +464,8 @@ impl NodeStatus {
     }
 }
 
-/// Reads of a value in all engines: GET, and the command that doors use to read the deadline too.
+/// Reads of a value in all engines: GET, and the command that listeners use to read the deadline
+/// too.
 pub(crate) fn gets(engines: &[EngineFacts]) -> u64 {
     calls(engines, CommandId::named("get")) + calls(engines, CommandId::named("getttl"))
 }
@@ -521,7 +524,7 @@ impl KeyCounts {
 }
 
 impl EngineFacts {
-    /// Errors in answers to clients.
+    /// Errors in replies to clients.
     pub(crate) fn all_errors(&self) -> u64 {
         self.errors.iter().map(|(_, count)| count).sum()
     }

@@ -1,13 +1,21 @@
 //! Coverage: rare situations that the seeds must reach. Each once hid a mistake while no seed
 //! reached it. `swarm` counts them, and the tests fail if one never happens.
 
-use crate::excuse::Excuse;
-use crate::meetings::Meetings;
-use crate::rare::{NodeState, Rare, Request, Requests};
-use crate::tally::Tally;
-use crate::window::{Hits, Windows};
+pub(crate) mod calls;
+pub mod excuse;
+pub mod meetings;
+pub mod rare;
+pub mod rows;
+pub(crate) mod tally;
+pub mod window;
 
-crate::tally::listed! {
+use crate::coverage::excuse::Excuse;
+use crate::coverage::meetings::Meetings;
+use crate::coverage::rare::{NodeState, Rare, Request, Requests};
+use crate::coverage::tally::Tally;
+use crate::coverage::window::{Hits, Windows};
+
+crate::coverage::tally::listed! {
     /// A rare situation.
     pub enum Situation {
         /// A leader answers a read when less than a tenth of its lease is left.
@@ -23,7 +31,7 @@ crate::tally::listed! {
         /// A key with a time to live is overwritten without one.
         DeadlineOverwritten,
         /// WAIT is answered with the number of replicas that have the client's writes.
-        WaitAnswered,
+        WaitReplied,
         /// A command goes to several partitions, and one of them fails.
         OnePartitionFailed,
         /// Two nodes have different settings.
@@ -54,7 +62,7 @@ crate::tally::listed! {
         EntryAcknowledged,
         /// A client pushes an element to one that waits, and at once looks for it.
         ElementHandedOver,
-        /// A command takes longer than a turn may, or has a long answer.
+        /// A command takes longer than a turn may, or has a long reply.
         CommandRanLong,
         /// A page of a collection has become two, or several.
         PageSplit,

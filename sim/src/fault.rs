@@ -101,7 +101,7 @@ faults! {
     /// A leader is paused and cut off, and clients ask it when it resumes. Or its messages are held
     /// while all other nodes restart and elect another leader.
     StaleLeader = "stale-leader",
-    /// A leader that appends is cut off with one companion. The companion's answers are held until
+    /// A leader that appends is cut off with one companion. The companion's replies are held until
     /// the leader has been replaced and, perhaps, leads again.
     StaleAnswers = "stale-answers",
     /// Each turn of a node takes long.
@@ -148,7 +148,7 @@ faults! {
     /// Triggered: a node that just took a step of a move loses power, or its messages are held.
     /// Or it returns to a partition, and its old replies arrive again.
     BreakMove = "break-move",
-    /// Triggered: batches and pieces arrive late, during a comparison. Or a receipt does, after a
+    /// Triggered: batches and chunks arrive late, during a comparison. Or a receipt does, after a
     /// write or a new ring has made it void.
     LateMessages = "late-messages",
 }

@@ -7,29 +7,21 @@
     reason = "virtual times and counts stay far below 2^52"
 )]
 
-mod calls;
 pub mod check;
-pub mod clock;
 mod connections;
 pub mod coverage;
-mod disk;
 pub mod draw;
-pub mod excuse;
 pub mod experiment;
 pub mod fault;
 pub mod generate;
+pub mod hardware;
 pub mod hash;
 mod machines;
-pub mod meetings;
 mod nemesis;
-pub mod network;
 pub mod options;
 pub mod planted;
 mod pool;
-pub mod queue;
-pub mod rare;
 pub mod recording;
-pub mod rows;
 pub mod run;
 pub mod scenario;
 pub mod settings;
@@ -37,11 +29,9 @@ pub mod shrink;
 pub mod small;
 pub mod starts;
 pub mod swarm;
-mod tally;
 #[doc(hidden)]
 pub mod testing;
 pub mod trace;
 pub mod unfair;
-pub mod window;
 mod workload;
 pub mod world;

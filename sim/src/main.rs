@@ -6,14 +6,8 @@
     reason = "virtual times and counts stay far below 2^52"
 )]
 
+mod cli;
 mod memory;
-mod replay_command;
-mod shrink_command;
-mod small_command;
-mod starts_command;
-mod swarm_command;
-mod unfair_command;
-mod view;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
@@ -21,21 +15,23 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use driftless_sim::fault::Fault;
+use driftless_sim::hardware::queue::SECOND;
 use driftless_sim::options::Options;
-use driftless_sim::queue::SECOND;
 use driftless_sim::recording::is_recording;
 use driftless_sim::run::{Outcome, run_traced};
 use driftless_sim::settings::{self, Setting};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use shrink_command::Shrink;
-use small_command::Small;
-use starts_command::Starts;
-use swarm_command::Swarm;
-use unfair_command::UnfairDisks;
+use cli::shrink::Shrink;
+use cli::small::Small;
+use cli::starts::Starts;
+use cli::swarm::Swarm;
+use cli::unfair::UnfairDisks;
 
-use view::View;
+use cli::replay;
+use cli::swarm;
+use cli::view::View;
 
 /// Like `println!`, but it ignores errors, such as a closed pipe.
 macro_rules! say {
@@ -204,7 +200,7 @@ fn carry_out(command: Command) -> Result<ExitCode, String> {
             _ if paths.iter().any(|it| it.extension().is_some_and(|it| it == "scn")) => {
                 Err("replay takes one scenario at a time".into())
             }
-            _ => replay_command::recordings(&paths, &view),
+            _ => replay::recordings(&paths, &view),
         },
         Command::Shrink(shrink) => shrink.run(),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
@@ -257,7 +253,7 @@ fn print_counts(seed: u64, outcome: &Outcome) {
         counts.events,
         counts.turns,
         counts.messages,
-        counts.answers,
+        counts.replies,
         counts.commands,
         counts.faults,
         counts.elections,
@@ -267,7 +263,7 @@ fn print_counts(seed: u64, outcome: &Outcome) {
         counts.damage,
         counts.repairs,
     );
-    swarm_command::print_excuses(&counts.coverage);
+    swarm::print_excuses(&counts.coverage);
 }
 
 fn placement(nodes: u32) -> ExitCode {

@@ -3,16 +3,16 @@
 use driftless_core::NodeId;
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Fsync, Limits, Reads, Timing};
+use driftless_core::headroom::Policy;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::{Ack, Member, NodeRole};
-use driftless_core::room::Policy;
 
 use crate::fault::{FAULTS, Fault};
-use crate::network::NetworkSettings;
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::network::NetworkSettings;
+use crate::hardware::queue::{MS, SECOND, Time};
 
 /// The most engines of a node.
-pub(crate) const MOST_ENGINES: usize = 8;
+pub(crate) const MAX_ENGINES: usize = 8;
 
 /// Everything that one run depends on.
 #[derive(Clone, Debug)]
@@ -103,7 +103,7 @@ pub struct Elastic {
     /// The replication factor of the first ring.
     pub factor: Option<usize>,
     /// The lowest one that the operator sets.
-    pub least_factor: u64,
+    pub min_factor: u64,
     /// Seconds of silence after which a node is replaced.
     pub grace_s: u32,
     /// Whether there is no operator, and no node is replaced.
@@ -124,7 +124,7 @@ impl Default for Elastic {
             zones: 1,
             unequal: false,
             factor: None,
-            least_factor: 1,
+            min_factor: 1,
             grace_s: 300,
             only_joins: false,
             gap: 0,
@@ -276,9 +276,9 @@ pub struct Workload {
     /// others then send nothing that the history records.
     pub mixed_commands: bool,
     /// Answers in 1,000 that are lost with their connection.
-    pub lost_answers: u64,
-    /// How long a client waits for an answer before it disconnects.
-    pub patience: Time,
+    pub lost_replies: u64,
+    /// How long a client waits for a reply before it disconnects.
+    pub timeout: Time,
     /// What further clients do in eventual keyspaces, if there are any.
     pub eventual: Option<EventualWorkload>,
 }
@@ -450,7 +450,7 @@ impl Workload {
             think: SECOND,
             reads: 50,
             value_bytes: 8,
-            patience: 8 * SECOND,
+            timeout: 8 * SECOND,
             ..Self::default()
         }
     }

@@ -6,8 +6,8 @@ use std::sync::Once;
 
 use crate::check::bounds::is_bound;
 use crate::check::names::ASSERTION;
+use crate::hardware::queue::Time;
 use crate::options::Options;
-use crate::queue::Time;
 use crate::trace::Trace;
 use crate::world::{Counts, World};
 

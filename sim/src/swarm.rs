@@ -13,8 +13,8 @@ use cpu_time::ProcessTime;
 use crate::check::Searched;
 use crate::check::names::ASSERTION;
 use crate::coverage::Coverage;
+use crate::coverage::rows::RowCounts;
 use crate::options::Options;
-use crate::rows::RowCounts;
 use crate::run::{Finding, Outcome, catch, run};
 pub use causes::{Cause, causes};
 pub use verdict::Reports;
@@ -57,7 +57,7 @@ impl Summary {
         self.events += counts.events;
         self.turns += counts.turns;
         self.commands.0 += counts.commands;
-        self.commands.1 += counts.answers;
+        self.commands.1 += counts.replies;
         self.faults += counts.faults;
         let protocol = [
             counts.elections,

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-pub use crate::calls::{called_on_this_thread, uncalled};
+pub use crate::coverage::calls::{called_on_this_thread, uncalled};
 
 /// The environment variable by which `.ci/run` asks for the `full` volume.
 pub const VOLUME: &str = "DRIFTLESS_TEST_VOLUME";

@@ -8,14 +8,14 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
-use crate::disk::Damage;
-use crate::machines::chances::Indices as _;
+use crate::hardware::disk::Damage;
+use crate::machines::rngs::Indices as _;
 use crate::run::Finding;
 use crate::scenario;
 
-/// Within this many milliseconds, two nodes have heard each other and stored their lives.
+/// Within this many milliseconds, two nodes have heard each other and stored their boots.
 const CERTAIN_MS: u64 = 1_200;
 /// The keys that `HistoryKept` follows.
 const KEYS: u64 = 64;
@@ -28,7 +28,7 @@ pub fn play(seed: u64) -> Option<Finding> {
 /// The scenario of a seed.
 pub fn story(seed: u64) -> String {
     let mut story = Story::begin(seed);
-    for _ in 0..story.chance.between(3, 12) {
+    for _ in 0..story.rng.between(3, 12) {
         story.step();
     }
     story.end()
@@ -84,7 +84,7 @@ struct Node {
 
 struct Story {
     text: String,
-    chance: Chance,
+    rng: Rng,
     nodes: Vec<Node>,
     runs: Run,
     writes: u64,
@@ -97,14 +97,14 @@ macro_rules! line {
 
 impl Story {
     fn begin(seed: u64) -> Self {
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
-        let nodes = if chance.chance(1, 4) { 5 } else { 3 };
-        let factor = if chance.chance(1, 2) { nodes } else { 3 };
-        let partitions = chance.between(1, 2);
-        let engines = chance.between(1, partitions);
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
+        let nodes = if rng.chance(1, 4) { 5 } else { 3 };
+        let factor = if rng.chance(1, 2) { nodes } else { 3 };
+        let partitions = rng.between(1, 2);
+        let engines = rng.between(1, partitions);
         let mut story = Self {
             text: String::new(),
-            chance,
+            rng,
             nodes: Vec::new(),
             runs: 0,
             writes: 0,
@@ -112,7 +112,7 @@ impl Story {
         };
         line!(story, "cluster nodes={nodes} factor={factor} seed={seed}");
         line!(story, "set partitions={partitions} engines={engines} snapshot_sync=1ms");
-        if story.chance.chance(1, 2) {
+        if story.rng.chance(1, 2) {
             line!(story, "set wal_bytes=4096 segment_bytes=2048 log_bytes=2048");
         }
         line!(story, "watch-disks");
@@ -127,7 +127,7 @@ impl Story {
     }
 
     fn step(&mut self) {
-        match self.chance.up_to(19) {
+        match self.rng.up_to(19) {
             0..=10 => self.change_disks(),
             11..=13 => self.some_nodes().into_iter().for_each(|node| self.start(node)),
             14 => self.some_nodes().into_iter().for_each(|node| self.copy(node)),
@@ -135,10 +135,10 @@ impl Story {
             17 | 18 => self.heal(),
             _ => self.accept_loss(),
         }
-        let pause = if self.chance.chance(1, 5) { 0 } else { CERTAIN_MS };
-        let pause = pause + self.chance.up_to(pause.max(300));
+        let pause = if self.rng.chance(1, 5) { 0 } else { CERTAIN_MS };
+        let pause = pause + self.rng.up_to(pause.max(300));
         self.pass(pause);
-        for _ in 0..self.chance.up_to(3) {
+        for _ in 0..self.rng.up_to(3) {
             self.write();
         }
     }
@@ -150,10 +150,10 @@ impl Story {
             self.stop(node);
         }
         // The same accident often happens to several nodes.
-        let common = self.chance.up_to(11);
+        let common = self.rng.up_to(11);
         for &node in &nodes {
-            let own = self.chance.up_to(11);
-            match if self.chance.chance(2, 3) { common } else { own } {
+            let own = self.rng.up_to(11);
+            match if self.rng.chance(2, 3) { common } else { own } {
                 0..=2 => self.copy(node),
                 3..=5 => self.swap(node),
                 6 => self.put_back(node),
@@ -163,20 +163,20 @@ impl Story {
             }
         }
         for node in nodes {
-            if self.chance.chance(3, 4) {
+            if self.rng.chance(3, 4) {
                 self.start(node);
             }
         }
     }
 
     fn some_nodes(&mut self) -> Vec<usize> {
-        let share = self.chance.between(1, 3);
-        (0..self.nodes.len()).filter(|_| self.chance.chance(share, 3)).collect()
+        let share = self.rng.between(1, 3);
+        (0..self.nodes.len()).filter(|_| self.rng.chance(share, 3)).collect()
     }
 
     fn stop(&mut self, node: usize) {
         if self.nodes[node].run.take().is_some() {
-            let how = if self.chance.chance(2, 3) { "power-cut" } else { "crash" };
+            let how = if self.rng.chance(2, 3) { "power-cut" } else { "crash" };
             line!(self, "{how} n{}", node + 1);
         }
     }
@@ -248,7 +248,7 @@ impl Story {
     fn rot(&mut self, node: usize) {
         let heard = Default::default();
         let disk = Disk { heard, is_readable: false, ..self.nodes[node].disk.clone() };
-        let how = Damage::ALL[self.chance.index(Damage::ALL.len())];
+        let how = Damage::ALL[self.rng.index(Damage::ALL.len())];
         self.replace_disk(node, disk, how.name());
     }
 
@@ -285,14 +285,14 @@ impl Story {
         if self.writes == KEYS {
             return;
         }
-        let node = self.chance.index(self.nodes.len()) + 1;
-        let bytes = [8, 900][self.chance.index(2)];
-        let read = self.chance.up_to(self.writes);
+        let node = self.rng.index(self.nodes.len()) + 1;
+        let bytes = [8, 900][self.rng.index(2)];
+        let read = self.rng.up_to(self.writes);
         let write = self.writes;
         line!(self, "send r{write} at n{node}: GET h{read}");
         line!(self, "send w{write} at n{node}: SET h{write} x*{bytes}");
         self.writes += 1;
-        let pause = if self.chance.chance(1, 3) { CERTAIN_MS } else { self.chance.up_to(50) };
+        let pause = if self.rng.chance(1, 3) { CERTAIN_MS } else { self.rng.up_to(50) };
         self.pass(pause);
     }
 

@@ -20,7 +20,7 @@ use crate::running::Running;
 pub const IO_THREADS: [&str; 2] = ["--io-threads=0", "--io-threads=2"];
 
 /// The time limit of every wait. It is generous, because test machines are busy.
-pub const PATIENCE: Duration = Duration::from_mins(1);
+pub const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Arguments for a cluster with several partitions, led by different nodes.
 pub const SEVERAL: &[&str] = &["--partitions", "16"];
@@ -301,7 +301,7 @@ impl Cluster {
     }
 
     /// Peak memory of a node's process, in bytes.
-    pub fn most_memory(&self, at: usize) -> u64 {
+    pub fn max_memory(&self, at: usize) -> u64 {
         peak_bytes(self.process(at))
     }
 
@@ -409,7 +409,7 @@ impl Cluster {
             }
             // The gRPC port is the last one that a node opens. Then it claims its directory.
             let is_open =
-                |door| TcpStream::connect_timeout(door, Duration::from_millis(500)).is_ok();
+                |protocol| TcpStream::connect_timeout(protocol, Duration::from_millis(500)).is_ok();
             ((identity.exists() || awaits_peer()) && is_open(&address) && is_open(&last))
                 .then_some(())
         });
@@ -440,14 +440,14 @@ impl Drop for Cluster {
     }
 }
 
-/// Repeats an attempt until it returns a value. Panics with `what` after [`PATIENCE`].
+/// Repeats an attempt until it returns a value. Panics with `what` after [`TIMEOUT`].
 pub fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
-        if let Some(answer) = attempt() {
-            return answer;
+        if let Some(reply) = attempt() {
+            return reply;
         }
-        assert!(begun.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+        assert!(begun.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {what}");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }
@@ -460,5 +460,5 @@ pub fn binary() -> &'static Path {
 
 /// A free port, and a different one each time.
 pub fn free_port() -> u16 {
-    driftless::ports::free_port().expect("the machine has free ports")
+    driftless::system::ports::free_port().expect("the machine has free ports")
 }

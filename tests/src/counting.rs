@@ -1,4 +1,4 @@
-//! Clients that count with INCR. Each answer shows whether a write was lost or applied twice.
+//! Clients that count with INCR. Each reply shows whether a write was lost or applied twice.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,19 +25,19 @@ pub struct Counting {
 #[derive(Debug, Default)]
 struct Shared {
     done: AtomicBool,
-    answered: AtomicU64,
+    replied: AtomicU64,
 }
 
 /// The record of a client.
 #[derive(Debug, Default)]
 pub struct Counted {
-    /// Commands with a number as their answer.
-    pub answered: u64,
+    /// Commands with a number as their reply.
+    pub replied: u64,
     /// The errors of all others.
     pub errors: Vec<String>,
     /// Answers with an impossible number.
     pub wrong: u64,
-    /// The longest wait for an answer.
+    /// The longest wait for a reply.
     pub longest: Duration,
 }
 
@@ -59,9 +59,9 @@ impl Counting {
 
     /// Waits until the client has raised, and so checked, each of its counters once more.
     pub fn progress(&self) {
-        let answered = || self.shared.answered.load(Ordering::Acquire);
-        let goal = answered() + KEYS;
-        until("the client counts", || (answered() > goal).then_some(()));
+        let replied = || self.shared.replied.load(Ordering::Acquire);
+        let goal = replied() + KEYS;
+        until("the client counts", || (replied() > goal).then_some(()));
     }
 
     /// Stops the client, after it has checked each counter.
@@ -85,26 +85,26 @@ fn count<C: ConnectionLike>(
 ) -> Counted {
     let mut counted = Counted::default();
     let mut kept = None;
-    // The last answer of each counter, and the highest value that it can have.
+    // The last reply of each counter, and the highest value that it can have.
     let mut bounds = [(0_u64, 0_u64); KEYS as usize];
     while !shared.done.load(Ordering::Acquire) {
-        let key = counted.answered % KEYS;
+        let key = counted.replied % KEYS;
         let begun = Instant::now();
-        let (last, most) = &mut bounds[key as usize];
-        let answer = kept.take().map_or_else(&open, Ok).and_then(|mut connection| {
-            let answer = cmd("INCR").arg(format!("{name}:{key}")).query::<u64>(&mut connection);
+        let (last, max) = &mut bounds[key as usize];
+        let reply = kept.take().map_or_else(&open, Ok).and_then(|mut connection| {
+            let reply = cmd("INCR").arg(format!("{name}:{key}")).query::<u64>(&mut connection);
             // Only this error promises that the write has no effect, now or later.
-            *most += u64::from(!answer.as_ref().is_err_and(|it| it.code() == Some("TRYAGAIN")));
-            Ok((answer?, connection))
+            *max += u64::from(!reply.as_ref().is_err_and(|it| it.code() == Some("TRYAGAIN")));
+            Ok((reply?, connection))
         });
         counted.longest = counted.longest.max(begun.elapsed());
-        match answer {
+        match reply {
             Ok((value, connection)) => {
-                counted.wrong += u64::from(value <= *last || value > *most);
+                counted.wrong += u64::from(value <= *last || value > *max);
                 *last = value;
                 kept = Some(connection);
-                counted.answered += 1;
-                shared.answered.store(counted.answered, Ordering::Release);
+                counted.replied += 1;
+                shared.replied.store(counted.replied, Ordering::Release);
             }
             Err(error) => {
                 counted.errors.push(error.to_string());

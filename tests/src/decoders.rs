@@ -46,7 +46,7 @@ pub use recording::recording;
 pub use restore::restore;
 pub use ring::{changes, ring};
 pub use search::{partial_rows, search};
-pub use texts::{answers, greeting, settings, stories};
+pub use texts::{greeting, replies, settings, stories};
 
 /// A decoder: its name, a function that feeds it any bytes, and samples of valid input.
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
@@ -81,7 +81,7 @@ pub const DECODERS: [Decoder; 32] = [
     ("json_paths", json_paths, json::path_samples),
     ("search", search, search::samples),
     ("partial_rows", partial_rows, search::partial_samples),
-    ("answers", answers, texts::answers_samples),
+    ("answers", replies, texts::replies_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),
     ("stories", stories, texts::stories_samples),
@@ -92,11 +92,11 @@ const SEGMENT_BYTES: u64 = 1 << 16;
 
 /// Commands of a client.
 pub fn resp(bytes: &[u8]) {
-    const MOST: usize = 1 << 20;
+    const MAX: usize = 1 << 20;
     let mut args = ArgsBuffer::default();
     let mut rest = bytes;
     loop {
-        let used = match parse(rest, &mut args, MOST) {
+        let used = match parse(rest, &mut args, MAX) {
             Ok(Parsed::Command { used }) => used,
             Ok(Parsed::Incomplete { at_least }) => {
                 assert!(at_least > rest.len(), "the parser asks for missing bytes");
@@ -113,7 +113,7 @@ pub fn resp(bytes: &[u8]) {
         );
         let length: usize = args.args(rest).iter().map(<[u8]>::len).sum();
         assert!(length < used, "arguments are part of their command");
-        let early = parse(&rest[..used - 1], &mut args, MOST);
+        let early = parse(&rest[..used - 1], &mut args, MAX);
         assert!(
             !matches!(early, Ok(Parsed::Command { .. })),
             "a command is taken once all of it is there"
@@ -327,7 +327,7 @@ fn recover_with(kind: fn(&FileId) -> bool, bytes: &[u8]) {
             assert_eq!(entry.1.next(), next.1, "entries follow each other");
         }
     }
-    assert!(wal.life().0 > 0, "a life has a number");
+    assert!(wal.boot().0 > 0, "a life has a number");
 }
 
 fn wal_samples() -> Vec<Vec<u8>> {

@@ -12,8 +12,8 @@ pub struct Example<'a> {
     pub node: usize,
     /// The line to send.
     pub asked: &'a str,
-    /// The expected answer.
-    pub answer: &'a str,
+    /// The expected reply.
+    pub reply: &'a str,
 }
 
 /// The examples of a file.
@@ -21,9 +21,9 @@ pub fn examples(text: &str) -> Vec<Example<'_>> {
     let mut question = None;
     let mut examples = Vec::new();
     for (number, text) in (1..).zip(text.lines()) {
-        if let Some(answer) = text.strip_prefix("< ") {
+        if let Some(reply) = text.strip_prefix("< ") {
             let (line, node, asked) = question.take().expect("an answer follows a question");
-            examples.push(Example { line, node, asked, answer });
+            examples.push(Example { line, node, asked, reply });
         } else if let Some((node, asked)) = text.split_once("> ") {
             let node: usize = node.parse().expect("a question follows the number of a node");
             question = Some((number, node - 1, asked));
@@ -35,16 +35,16 @@ pub fn examples(text: &str) -> Vec<Example<'_>> {
     examples
 }
 
-/// Whether an answer equals the expected one, field by field. `"*"` stands for any value.
-pub fn matches(answer: &Value, expected: &Value) -> bool {
-    match (answer, expected) {
+/// Whether a reply equals the expected one, field by field. `"*"` stands for any value.
+pub fn matches(reply: &Value, expected: &Value) -> bool {
+    match (reply, expected) {
         (_, Value::String(any)) if any == "*" => true,
-        (Value::Object(answer), Value::Object(expected)) => {
+        (Value::Object(reply), Value::Object(expected)) => {
             let same = |(name, value): (&String, &Value)| {
-                answer.get(name).is_some_and(|answer| matches(answer, value))
+                reply.get(name).is_some_and(|reply| matches(reply, value))
             };
-            answer.len() == expected.len() && expected.iter().all(same)
+            reply.len() == expected.len() && expected.iter().all(same)
         }
-        _ => answer == expected,
+        _ => reply == expected,
     }
 }

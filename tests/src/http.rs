@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use serde_json::Value;
 
-use crate::cluster::PATIENCE;
+use crate::cluster::TIMEOUT;
 
 /// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Kept {
     /// Connects to a server.
     pub fn connect(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(Self::over(stream, address))
     }
 }
@@ -69,10 +69,10 @@ impl<S: Read + Write> Kept<S> {
         let bytes = [head.as_bytes(), body].concat();
         // The node may refuse a long request before all of it is sent.
         let sent = self.stream.get_mut().write_all(&bytes);
-        self.answer().or_else(|error| sent.and(Err(error)))
+        self.reply().or_else(|error| sent.and(Err(error)))
     }
 
-    fn answer(&mut self) -> io::Result<Response> {
+    fn reply(&mut self) -> io::Result<Response> {
         let first = self.line()?;
         let status = first.split(' ').nth(1).and_then(|code| code.parse().ok());
         let mut headers = Vec::new();
@@ -116,7 +116,7 @@ pub fn request(
     body: &[u8],
 ) -> Response {
     let headers = [&[("connection", "close")], headers].concat();
-    let mut connection = Kept::connect(address).expect("the door is open");
+    let mut connection = Kept::connect(address).expect("the port is open");
     connection.ask(method, path, &headers, body).expect("it is answered")
 }
 

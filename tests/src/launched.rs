@@ -46,17 +46,17 @@ pub struct Row {
 impl Launched {
     /// Starts a cluster with this number of nodes.
     pub fn start(nodes: usize) -> Self {
-        Self::start_with_room(nodes, nodes)
+        Self::start_with_headroom(nodes, nodes)
     }
 
-    /// The same, with ports for `most` nodes.
-    pub fn start_with_room(nodes: usize, most: usize) -> Self {
+    /// The same, with ports for `max` nodes.
+    pub fn start_with_headroom(nodes: usize, max: usize) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("driftless-launched-{}-{number}", std::process::id());
         let directory = std::env::temp_dir().join(name);
         let processes = vec![None; nodes];
-        let mut launched = Self { directory, first_port: ports_in_a_row(most), nodes, processes };
+        let mut launched = Self { directory, first_port: ports_in_a_row(max), nodes, processes };
         launched.start_missing();
         launched
     }

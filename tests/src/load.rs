@@ -39,7 +39,7 @@ struct Ledger {
     keys: Vec<Written>,
     acknowledged: u64,
     longest_gap: Duration,
-    /// The first error, be it an answer or a broken connection.
+    /// The first error, be it a reply or a broken connection.
     error: Option<String>,
 }
 
@@ -49,7 +49,7 @@ struct Ledger {
 struct Written {
     /// The last acknowledged value.
     last: Option<u64>,
-    /// Values without an answer: they may be stored, now or later.
+    /// Values without a reply: they may be stored, now or later.
     doubtful: Vec<u64>,
 }
 
@@ -153,22 +153,22 @@ impl Ledger {
         let mut told_at = Instant::now();
         while !shared.done.load(Ordering::Acquire) {
             let key = (self.acknowledged % KEYS as u64) as usize;
-            let answer = match &mut connection {
+            let reply = match &mut connection {
                 None => connect(&urls[node]).map(|made| connection = Some(made)),
                 Some(open) => {
                     value += 1;
-                    let answer = open.set::<_, _, ()>(self.key(key), value);
-                    self.keys[key].note(value, &answer);
-                    if answer.is_ok() {
+                    let reply = open.set::<_, _, ()>(self.key(key), value);
+                    self.keys[key].note(value, &reply);
+                    if reply.is_ok() {
                         self.acknowledged += 1;
                         shared.acknowledged.fetch_add(1, Ordering::AcqRel);
                         self.longest_gap = self.longest_gap.max(told_at.elapsed());
                         told_at = Instant::now();
                     }
-                    answer
+                    reply
                 }
             };
-            if let Err(error) = answer {
+            if let Err(error) = reply {
                 self.error.get_or_insert_with(|| error.to_string());
                 connection = None;
                 node = (node + 1) % urls.len();
@@ -181,8 +181,8 @@ impl Ledger {
 }
 
 impl Written {
-    fn note(&mut self, value: u64, answer: &RedisResult<()>) {
-        match answer {
+    fn note(&mut self, value: u64, reply: &RedisResult<()>) {
+        match reply {
             Ok(()) => self.last = Some(value),
             // Only this error promises that the write has no effect, now or later.
             Err(error) if error.code() == Some("TRYAGAIN") => (),

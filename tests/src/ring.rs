@@ -49,7 +49,7 @@ pub fn settled(cluster: &Cluster, epoch: u64) -> Layout {
     })
 }
 
-/// The answer of `GET /ring/status`. Nodes count from 0, as in [`Cluster`].
+/// The reply of `GET /ring/status`. Nodes count from 0, as in [`Cluster`].
 #[derive(Debug)]
 pub struct Layout(Value);
 

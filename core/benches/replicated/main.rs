@@ -88,10 +88,10 @@ fn play(kind: &str, partitions: u32, count: u32, rounds: u32) {
         "select" => &load.selects,
         _ => panic!("{kind} is not a kind of command"),
     };
-    let mut caller = Caller { commands, count, cursors: [0; 3], asked: world.answered() };
-    let before = world.answered();
+    let mut caller = Caller { commands, count, cursors: [0; 3], asked: world.replied() };
+    let before = world.replied();
     caller.rounds(&mut world, rounds);
-    println!("{} operations", world.answered() - before);
+    println!("{} operations", world.replied() - before);
 }
 
 fn thousandths(count: u64) -> String {
@@ -140,7 +140,7 @@ impl Load {
     /// warm. That includes tables, logs, and the history of changes, which holds a third of a
     /// million changes.
     fn fill(&self, world: &mut World) {
-        let mut expected = world.answered();
+        let mut expected = world.replied();
         for _ in 0..FILLS {
             let mut cursors = [0_usize; 3];
             while (0..3).any(|node| cursors[node] < self.sets[node].len()) {
@@ -163,20 +163,20 @@ impl Load {
 /// Takes turns without commands until all commands are answered.
 fn settle(world: &mut World, expected: u64) {
     for _ in 0..1_000_000 {
-        if world.answered() == expected {
+        if world.replied() == expected {
             return;
         }
         world.turns(|_, _| None);
     }
-    panic!("{} of {expected} commands were answered", world.answered());
+    panic!("{} of {expected} commands were answered", world.replied());
 }
 
 fn measure(world: &mut World, commands: &[Vec<Vec<u8>>], count: u32, span: Duration) -> Measured {
-    let mut caller = Caller { commands, count, cursors: [0; 3], asked: world.answered() };
+    let mut caller = Caller { commands, count, cursors: [0; 3], asked: world.replied() };
     let first = caller.asked;
     // Queues reach their usual length in the first rounds.
     caller.rounds(world, 200);
-    let before = world.answered();
+    let before = world.replied();
     let region = Region::new(ALLOCATOR);
     let begun = ProcessTime::now();
     while begun.elapsed() < span {
@@ -184,7 +184,7 @@ fn measure(world: &mut World, commands: &[Vec<Vec<u8>>], count: u32, span: Durat
     }
     let elapsed = begun.elapsed();
     let change = region.change();
-    let done = world.answered() - before;
+    let done = world.replied() - before;
     assert!(done > 0 && before >= first, "commands were answered during the measurement");
     settle(world, caller.asked);
     let nanos = u64::try_from(elapsed.as_nanos()).expect("a bench takes less than centuries");

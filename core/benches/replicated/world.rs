@@ -24,7 +24,7 @@ struct Node {
     out: Outputs,
     frames: Vec<Vec<u8>>,
     synced: Vec<SyncToken>,
-    answers: u64,
+    replies: u64,
 }
 
 /// Three nodes and their clock.
@@ -101,8 +101,8 @@ impl World {
     }
 
     /// The number of answered commands.
-    pub(crate) fn answered(&self) -> u64 {
-        self.nodes.iter().map(|node| node.answers).sum()
+    pub(crate) fn replied(&self) -> u64 {
+        self.nodes.iter().map(|node| node.replies).sum()
     }
 
     fn advance(&mut self, span: Span) {
@@ -143,7 +143,7 @@ impl World {
         });
         let node = &mut self.nodes[at];
         out.replies.drain(|_, bytes| {
-            node.answers += count_answers(bytes);
+            node.replies += count_replies(bytes);
         });
         node.synced.extend(syncs(&out));
         node.out = out;
@@ -173,7 +173,7 @@ impl Node {
         turn.finish();
         synced.extend(syncs(&out));
         let frames = (0..NODES).map(|_| Vec::new()).collect();
-        Self { engine, out, frames, synced, answers: 0 }
+        Self { engine, out, frames, synced, replies: 0 }
     }
 }
 
@@ -185,8 +185,8 @@ fn syncs(out: &Outputs) -> impl Iterator<Item = SyncToken> {
     })
 }
 
-/// The number of answers in `bytes`. Each is `+OK` or a string of 64 bytes.
-fn count_answers(bytes: &[u8]) -> u64 {
+/// The number of replies in `bytes`. Each is `+OK` or a string of 64 bytes.
+fn count_replies(bytes: &[u8]) -> u64 {
     let length = match bytes[0] {
         b'+' => 5,
         b'$' => 71,

@@ -57,9 +57,9 @@ enum Element {
 }
 
 /// The canonical text of a document in CBOR. `None` if the bytes are no such document, or if its
-/// text has more than `most` bytes.
-pub fn from_cbor(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
-    let mut reader = Reader { rest: bytes, out: Vec::new(), most };
+/// text has more than `max` bytes.
+pub fn from_cbor(bytes: &[u8], max: usize) -> Option<Vec<u8>> {
+    let mut reader = Reader { rest: bytes, out: Vec::new(), max };
     reader.value(0)?;
     if !reader.rest.is_empty() {
         return None;
@@ -72,7 +72,7 @@ pub fn from_cbor(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
 struct Reader<'a> {
     rest: &'a [u8],
     out: Vec<u8>,
-    most: usize,
+    max: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -110,10 +110,10 @@ impl<'a> Reader<'a> {
         let mut rest = text;
         self.put(b"\"")?;
         while !rest.is_empty() {
-            let piece;
-            (piece, rest) = rest.split_at(rest.floor_char_boundary(1 << 16));
+            let chunk;
+            (chunk, rest) = rest.split_at(rest.floor_char_boundary(1 << 16));
             quoted.clear();
-            quote(piece, &mut quoted);
+            quote(chunk, &mut quoted);
             self.put(&quoted[1..quoted.len() - 1])?;
         }
         self.put(b"\"")
@@ -183,7 +183,7 @@ impl<'a> Reader<'a> {
     }
 
     fn put(&mut self, text: &[u8]) -> Option<()> {
-        (self.out.len() + text.len() <= self.most).then(|| self.out.extend_from_slice(text))
+        (self.out.len() + text.len() <= self.max).then(|| self.out.extend_from_slice(text))
     }
 }
 

@@ -59,7 +59,7 @@ impl<'a> Edit<'a> {
     /// Replaces a value with a client's.
     pub fn set(&mut self, old: Value<'_>, new: &'a Document) -> Result<(), Limit> {
         check_depth(old.depth(), new)?;
-        self.share(new.value().piece());
+        self.share(new.value().chunk());
         self.splice(old.span(), Text::SHARED);
         Ok(())
     }
@@ -75,7 +75,7 @@ impl<'a> Edit<'a> {
         check_depth(object.depth() + 1, new)?;
         let comma: &[u8] = if object.is_empty() { b"" } else { b"," };
         let end = object.inside().end;
-        self.splice_copy(end..end, &[comma, name, b":", new.value().piece()].concat());
+        self.splice_copy(end..end, &[comma, name, b":", new.value().chunk()].concat());
         Ok(())
     }
 
@@ -89,7 +89,7 @@ impl<'a> Edit<'a> {
         assert!(array.kind() == Kind::Array && new.value().kind() == Kind::Array);
         assert!(!new.value().is_empty(), "a comma needs an element");
         check_depth(array.depth(), new)?;
-        self.share(&new.value().piece()[new.value().inside()]);
+        self.share(&new.value().chunk()[new.value().inside()]);
         let (at, text) = match before {
             Some(element) => (element.span().start, Text::SHARED_AND_COMMA),
             None if array.is_empty() => (array.inside().end, Text::SHARED),
@@ -103,7 +103,7 @@ impl<'a> Edit<'a> {
     pub fn append(&mut self, string: Value<'_>, new: &'a Document) {
         assert!(string.kind() == Kind::String && new.value().kind() == Kind::String);
         let end = string.inside().end;
-        self.share(&new.value().piece()[new.value().inside()]);
+        self.share(&new.value().chunk()[new.value().inside()]);
         self.splice(end..end, Text::SHARED);
     }
 
@@ -179,7 +179,7 @@ impl<'a> Edit<'a> {
         Ok(self.applied_to(document))
     }
 
-    /// The same for a tree, with the same steps. It copies only the pieces that change.
+    /// The same for a tree, with the same steps. It copies only the chunks that change.
     pub fn apply_to_tree(mut self, document: &Tree, steps: &mut Steps) -> Result<Tree, Limit> {
         self.count_steps(document.root().size(), steps)?;
         Ok(document.edited(&self))
@@ -209,8 +209,8 @@ impl<'a> Edit<'a> {
         let mut copied = span.start;
         for splice in splices {
             copy(copied..within(splice.span().start), &mut result);
-            for piece in self.pieces(*splice) {
-                result.extend_from_slice(piece);
+            for chunk in self.chunks(*splice) {
+                result.extend_from_slice(chunk);
             }
             copied = within(splice.span().end);
         }
@@ -236,7 +236,7 @@ impl<'a> Edit<'a> {
     }
 
     fn added_len(&self, splices: &[Splice]) -> usize {
-        splices.iter().flat_map(|splice| self.pieces(*splice)).map(<[u8]>::len).sum()
+        splices.iter().flat_map(|splice| self.chunks(*splice)).map(<[u8]>::len).sum()
     }
 
     /// Takes out the last calls of [`Edit::replace`], as far as they end within a value. Returns
@@ -245,7 +245,7 @@ impl<'a> Edit<'a> {
         let Range { start: offset, end } = outer.span();
         let mut inner = Self::default();
         while let Some(splice) = self.splices.pop_if(|splice| splice.span().end <= end) {
-            let [text, _] = self.pieces(splice);
+            let [text, _] = self.chunks(splice);
             inner.splice_copy(splice.span().start - offset..splice.span().end - offset, text);
             self.texts.truncate(splice.text.0 as usize);
         }
@@ -270,7 +270,7 @@ impl<'a> Edit<'a> {
     }
 
     /// The new text of a splice.
-    pub(crate) fn pieces(&self, splice: Splice) -> [&[u8]; 2] {
+    pub(crate) fn chunks(&self, splice: Splice) -> [&[u8]; 2] {
         match splice.text {
             Text::NOTHING => [b"", b""],
             Text::SHARED => [self.shared, b""],

@@ -22,21 +22,21 @@ impl Layout<'_> {
     /// The size of the printed text. It can be far larger than `text`, but this takes one pass.
     pub fn printed_len(&self, text: &[u8]) -> usize {
         let mut len = 0_usize;
-        self.each_piece(text, |piece, times| len = len.saturating_add(piece.len() * times));
+        self.each_chunk(text, |chunk, times| len = len.saturating_add(chunk.len() * times));
         len
     }
 
     /// Appends the printed text.
     pub fn print(&self, text: &[u8], out: &mut Vec<u8>) {
-        self.each_piece(text, |piece, times| {
-            if !piece.is_empty() {
-                (0..times).for_each(|_| out.extend_from_slice(piece));
+        self.each_chunk(text, |chunk, times| {
+            if !chunk.is_empty() {
+                (0..times).for_each(|_| out.extend_from_slice(chunk));
             }
         });
     }
 
-    /// Visits the pieces of the printed text, each with the number of its repetitions.
-    fn each_piece(&self, text: &[u8], mut visit: impl FnMut(&[u8], usize)) {
+    /// Visits the chunks of the printed text, each with the number of its repetitions.
+    fn each_chunk(&self, text: &[u8], mut visit: impl FnMut(&[u8], usize)) {
         let mut depth = 0_usize;
         let mut copied = 0;
         let mut at = 0;

@@ -103,7 +103,7 @@ fn merge(
     steps: &mut Steps,
 ) -> Result<(), Limit> {
     if patch.kind() != Kind::Object {
-        out.extend_from_slice(patch.piece());
+        out.extend_from_slice(patch.chunk());
         return Ok(());
     }
     let nothing = Value::root(b"null");
@@ -118,7 +118,7 @@ fn merge(
             merge_member(member, changes.at(at), out, steps)?;
         } else {
             put_name(member, out);
-            out.extend_from_slice(member.piece());
+            out.extend_from_slice(member.chunk());
         }
     }
     let mut in_order = patch.children();

@@ -38,7 +38,7 @@ impl Sorter<'_> {
             Kind::Array => self.put_children(value, *b"[]")?,
             Kind::Object => self.put_children(value, *b"{}")?,
             Kind::Number => self.put_number(value),
-            Kind::Null | Kind::Boolean | Kind::String => self.out.extend_from_slice(value.piece()),
+            Kind::Null | Kind::Boolean | Kind::String => self.out.extend_from_slice(value.chunk()),
         }
         Ok(())
     }
@@ -57,9 +57,9 @@ impl Sorter<'_> {
     fn put_number(&mut self, value: Value<'_>) {
         let float = value.number().expect("a canonical number is in range").to_float();
         let size = if float < 0.0 { -float } else { float };
-        let is_integer = value.piece().iter().all(|byte| byte.is_ascii_digit() || *byte == b'-');
+        let is_integer = value.chunk().iter().all(|byte| byte.is_ascii_digit() || *byte == b'-');
         if is_integer && size >= LARGE.start {
-            self.out.extend_from_slice(value.piece());
+            self.out.extend_from_slice(value.chunk());
         } else if LARGE.contains(&size) && float % 1.0 == 0.0 {
             self.out.extend_from_slice((float as i64).to_string().as_bytes());
         } else {

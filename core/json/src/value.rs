@@ -83,7 +83,7 @@ impl<'a> Value<'a> {
     #[inline]
     pub fn text(self) -> Cow<'a, [u8]> {
         if self.container.is_none() {
-            return Cow::Borrowed(self.piece());
+            return Cow::Borrowed(self.chunk());
         }
         let mut text = Vec::with_capacity(self.size());
         self.put(&mut text);
@@ -94,31 +94,31 @@ impl<'a> Value<'a> {
     #[inline]
     pub fn put(self, out: &mut Vec<u8>) {
         if self.container.is_none() {
-            return out.extend_from_slice(self.piece());
+            return out.extend_from_slice(self.chunk());
         }
-        self.visit(0..self.size(), &mut |piece| out.extend_from_slice(piece));
+        self.visit(0..self.size(), &mut |chunk| out.extend_from_slice(chunk));
     }
 
-    /// Visits the pieces of a range of its text, in their order.
+    /// Visits the chunks of a range of its text, in their order.
     pub fn visit(self, range: Range<usize>, visit: &mut dyn FnMut(&[u8])) {
         match self.container {
             Some(container) => container.visit(0, &range, visit),
-            None => visit_part(self.piece(), 0, &range, visit),
+            None => visit_part(self.chunk(), 0, &range, visit),
         }
     }
 
-    /// Whether it is an array or an object whose text is in several pieces.
+    /// Whether it is an array or an object whose text is in several chunks.
     pub fn is_cut(self) -> bool {
         self.container.is_some()
     }
 
     /// Whether its text is certainly that of a value in another version of its document. This reads
-    /// no piece that both versions share.
+    /// no chunk that both versions share.
     pub fn is_unchanged_from(self, other: Value<'_>) -> bool {
         match (self.container, other.container) {
             (Some(own), Some(other)) => core::ptr::eq(own, other),
             (None, None) => {
-                core::ptr::eq(self.piece(), other.piece()) || self.piece() == other.piece()
+                core::ptr::eq(self.chunk(), other.chunk()) || self.chunk() == other.chunk()
             }
             _ => false,
         }
@@ -127,7 +127,7 @@ impl<'a> Value<'a> {
     /// Its type.
     #[inline]
     pub fn kind(self) -> Kind {
-        match (self.piece(), self.container) {
+        match (self.chunk(), self.container) {
             ([b'{', _, ..], _) => Kind::Object,
             ([b'[', _, ..], _) => Kind::Array,
             ([b'"', _, ..], _) => Kind::String,
@@ -141,17 +141,17 @@ impl<'a> Value<'a> {
 
     /// Whether it is `true`.
     pub fn is_true(self) -> bool {
-        self.piece() == b"true"
+        self.chunk() == b"true"
     }
 
     /// The number, if it is one.
     pub fn number(self) -> Option<Number> {
-        (self.kind() == Kind::Number).then(|| Number::parse(self.piece()))?
+        (self.kind() == Kind::Number).then(|| Number::parse(self.chunk()))?
     }
 
     /// The string without quotes and escapes, if it is one.
     pub fn string(self) -> Option<Cow<'a, [u8]>> {
-        (self.kind() == Kind::String).then(|| string::unquote(self.piece()))
+        (self.kind() == Kind::String).then(|| string::unquote(self.chunk()))
     }
 
     /// Its name without quotes and escapes. It is empty unless the value is a member of an object.
@@ -161,13 +161,13 @@ impl<'a> Value<'a> {
 
     /// Whether it is an array or an object without children.
     pub fn is_empty(self) -> bool {
-        matches!(self.piece(), b"[]" | b"{}")
+        matches!(self.chunk(), b"[]" | b"{}")
     }
 
     /// The elements of an array, or the members of an object. Other values have none.
     #[inline]
     pub fn children(self) -> Children<'a> {
-        let inside = match self.piece() {
+        let inside = match self.chunk() {
             [b'[' | b'{', inside @ .., _] if self.depth() < DEPTH_MAX => inside,
             _ => &[],
         };
@@ -237,7 +237,7 @@ impl<'a> Value<'a> {
 
     /// Its text if that is in one piece, and else nothing.
     #[inline]
-    pub(crate) fn piece(self) -> &'a [u8] {
+    pub(crate) fn chunk(self) -> &'a [u8] {
         &self.member[self.name_len()..]
     }
 

@@ -20,12 +20,12 @@ pub struct Colocation {
     filter: [u32; 2],
     len: u8,
     /// The prefixes in ascending order, separated by commas.
-    text: [u8; Self::MOST_BYTES],
+    text: [u8; Self::MAX_BYTES],
 }
 
 impl Colocation {
     /// The longest list, with its commas. Each call of a script carries it.
-    pub const MOST_BYTES: usize = 128;
+    pub const MAX_BYTES: usize = 128;
     /// No prefix.
     pub const NONE: Self = Self::of_sorted(b"");
     /// The prefixes of common job queues. Stored rings refer to this list, so it never changes.
@@ -59,10 +59,10 @@ impl Colocation {
         prefixes.sort_unstable();
         prefixes.dedup();
         let text = prefixes.join(&b',');
-        if text.len() > Self::MOST_BYTES {
+        if text.len() > Self::MAX_BYTES {
             let len = text.len();
-            let most = Self::MOST_BYTES;
-            return Err(format!("colocate: the list has {len} bytes, and the limit is {most}"));
+            let max = Self::MAX_BYTES;
+            return Err(format!("colocate: the list has {len} bytes, and the limit is {max}"));
         }
         Ok(Self::of_sorted(&text))
     }

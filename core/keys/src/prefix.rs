@@ -3,7 +3,7 @@
 use crate::slot::tag_of;
 
 /// Bytes of the longest prefix. A list has room for a few of them.
-const MOST_BYTES: usize = 48;
+const MAX_BYTES: usize = 48;
 /// The bytes that usually end the first part of a key, and those that do if it has none of these.
 const SEPARATORS: &[u8] = b":./";
 const WEAK_SEPARATORS: &[u8] = b"_-";
@@ -28,7 +28,7 @@ pub fn shared_prefix<'a>(names: impl Iterator<Item = &'a [u8]> + Clone) -> Optio
 /// Whether a prefix means only itself: in a list, in a shell, on a terminal and on a page.
 pub(crate) fn is_plain(prefix: &str) -> bool {
     let is_separator = |byte| SEPARATORS.contains(&byte) || WEAK_SEPARATORS.contains(&byte);
-    (2..=MOST_BYTES).contains(&prefix.len())
+    (2..=MAX_BYTES).contains(&prefix.len())
         && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || is_separator(byte))
         && !prefix.starts_with('-')
         && !["default", "none"].contains(&prefix)

@@ -67,7 +67,7 @@ pub(crate) const COMPILE_BYTES: u64 = 64;
 /// A run that stays below this never collects garbage.
 const FIRST_COLLECTION: u64 = 1 << 20;
 /// With twice this memory, the strings of a run still have ids of 24 bits.
-const MOST_MEMORY: u64 = 255 << 20;
+const MAX_MEMORY: u64 = 255 << 20;
 
 /// The counts of one run.
 #[derive(Clone)]
@@ -84,7 +84,7 @@ pub(crate) struct Meter {
 impl Meter {
     pub(crate) fn new(limits: Limits) -> Self {
         let limits =
-            Limits { steps: limits.steps.min(1 << 60), memory: limits.memory.min(MOST_MEMORY) };
+            Limits { steps: limits.steps.min(1 << 60), memory: limits.memory.min(MAX_MEMORY) };
         let next_collection = FIRST_COLLECTION.min(limits.memory);
         Self { limits, fuel: Cell::new(0), turn_end: 0, memory: 0, next_collection }
     }

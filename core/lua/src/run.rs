@@ -9,7 +9,7 @@ use crate::machine::Machine;
 use crate::program::Program;
 use crate::value::{Str, Table, Value};
 
-/// All that a run takes from outside. Equal inputs and equal answers of the host give equal runs.
+/// All that a run takes from outside. Equal inputs and equal replies of the host give equal runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Inputs {
     /// The most steps and memory.
@@ -26,7 +26,7 @@ pub enum Stop {
     /// The steps of this turn are used up. Resume the run later.
     Paused,
     /// The script calls the [`Value::host_function`] with this number. Read [`Run::arguments`],
-    /// call [`Run::answer`] or [`Run::raise`], now or in a later turn, and resume. To abort the
+    /// call [`Run::reply`] or [`Run::raise`], now or in a later turn, and resume. To abort the
     /// script in a way that `pcall` cannot catch, drop the run.
     Host(u16),
     /// The function has returned. [`Run::results`] has its values.
@@ -109,8 +109,8 @@ impl Run {
     }
 
     /// After [`Stop::Host`]: returns `results` to the script.
-    pub fn answer(&mut self, results: &[Value]) {
-        self.machine.answer(results);
+    pub fn reply(&mut self, results: &[Value]) {
+        self.machine.reply(results);
     }
 
     /// After [`Stop::Host`]: raises `error` in the script as it is. `pcall` can catch it. As in

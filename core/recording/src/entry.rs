@@ -29,8 +29,8 @@ pub enum Entry<'a> {
     Engine(Box<EngineStart>),
     /// The first entry of a membership machine.
     Membership(Box<MembershipStart>),
-    /// The arguments of [`Recovery::feed_piece`].
-    Piece {
+    /// The arguments of [`Recovery::feed_chunk`].
+    Chunk {
         /// The bytes that could be read.
         #[serde(skip)]
         bytes: &'a [u8],
@@ -74,7 +74,7 @@ impl<'a> Entry<'a> {
 
     fn bytes(&self) -> &'a [u8] {
         match *self {
-            Self::Piece { bytes, .. }
+            Self::Chunk { bytes, .. }
             | Self::Passed(bytes)
             | Self::MembershipInput(MembershipInput::Receive(_, bytes))
             | Self::Input(
@@ -95,7 +95,7 @@ impl<'a> Entry<'a> {
             {
                 return None;
             }
-            Self::Piece { bytes, .. }
+            Self::Chunk { bytes, .. }
             | Self::Passed(bytes)
             | Self::MembershipInput(MembershipInput::Receive(_, bytes))
             | Self::Input(

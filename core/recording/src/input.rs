@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use driftless_core::budget::{Heap, Report};
 use driftless_core::cluster::ClusterTurn;
 use driftless_core::command::connection::{Buffered, Measured, NodeAddress, Saves};
+use driftless_core::headroom::Capacity;
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, parse};
 use driftless_core::ring::Level;
-use driftless_core::room::Capacity;
 use driftless_core::{
     ClientId, EngineId, Liveness, NodeId, ReadToken, SecretOutcome, SyncToken, Turn,
 };

@@ -166,7 +166,7 @@ impl<R: BufRead> Player<R> {
         }
         let now = match Entry::take(&mut &self.block[self.at..]) {
             Ok(Entry::Turn(now)) => Some(now),
-            Ok(Entry::Piece { .. }) => self.begun,
+            Ok(Entry::Chunk { .. }) => self.begun,
             _ => None,
         };
         let now = now.ok_or(ReadError::Malformed(self.blocks.offset()))?;
@@ -182,7 +182,7 @@ impl<R: BufRead> Player<R> {
         let mut rest = &self.block[self.at..];
         let mut inputs = Vec::new();
         let outcome = guarded(|| match Entry::take(&mut rest)? {
-            Entry::Piece { bytes, unreadable, is_last } => {
+            Entry::Chunk { bytes, unreadable, is_last } => {
                 self.machine.feed(FileContent { bytes: bytes.into(), unreadable }, is_last)
             }
             Entry::Turn(now) => {
@@ -267,9 +267,9 @@ fn guarded<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
 }
 
 impl Machine {
-    fn feed(&mut self, piece: FileContent<'_>, is_last: bool) -> Result<(), Stop> {
+    fn feed(&mut self, chunk: FileContent<'_>, is_last: bool) -> Result<(), Stop> {
         match self {
-            Self::Recovery(Some(recovery)) => Ok(recovery.feed_piece(piece, is_last)?),
+            Self::Recovery(Some(recovery)) => Ok(recovery.feed_chunk(chunk, is_last)?),
             _ => Err(Stop::Malformed),
         }
     }

@@ -57,16 +57,16 @@ impl Recorder {
         self.note(entry);
     }
 
-    /// [`Recovery::feed_piece`].
-    pub fn feed_piece(
+    /// [`Recovery::feed_chunk`].
+    pub fn feed_chunk(
         &mut self,
         recovery: &mut Recovery,
-        piece: FileContent<'_>,
+        chunk: FileContent<'_>,
         is_last: bool,
     ) -> Result<(), WalError> {
-        self.note(|| Entry::Piece { bytes: &piece.bytes, unreadable: piece.unreadable, is_last });
+        self.note(|| Entry::Chunk { bytes: &chunk.bytes, unreadable: chunk.unreadable, is_last });
         self.end_block(true);
-        recovery.feed_piece(piece, is_last)
+        recovery.feed_chunk(chunk, is_last)
     }
 
     /// [`Recovery::finish`].

@@ -229,7 +229,7 @@ fn a_replay_has_the_configuration_and_the_memory_reports_of_its_node() {
         assert_eq!(player.step().unwrap().difference, None);
     }
     let Produced::Engine(engine, _) = player.produced() else { panic!("it is an engine") };
-    assert_eq!(engine.books().budget().share(Holder::Log), 7 << 20);
+    assert_eq!(engine.accounts().budget().share(Holder::Log), 7 << 20);
 }
 
 #[test]
@@ -265,7 +265,7 @@ fn a_shared_message_has_the_same_bytes_and_counts_once_until_it_is_sent() {
                 node.turn(|turn| turn.give(&Input::SharedSent(client, 1)));
             }
             (0..60).for_each(|_| node.turn(|_| ()));
-            held.push(node.engine.books().held(Holder::Output));
+            held.push(node.engine.accounts().held(Holder::Output));
         }
         let replies = node.replies.clone();
         assert_eq!(replay(&file_of(&node.blocks())).unwrap().1, None);

@@ -85,8 +85,8 @@ impl Analysis {
         document: &impl Document,
         spent: &mut u64,
     ) -> Result<(), Error> {
-        let most = if self.is_repeated { u64::MAX } else { allowed_steps(field, document) };
-        let steps = &mut Steps::new(most);
+        let max = if self.is_repeated { u64::MAX } else { allowed_steps(field, document) };
+        let steps = &mut Steps::new(max);
         let values = values_of(field, document, steps).and_then(|values| {
             let is_missing = values.is_none() && is_missing(field, document, steps)?;
             Ok((values, is_missing))
@@ -181,8 +181,8 @@ impl Analysis {
 /// The steps that the path of a field may take in a document.
 fn allowed_steps(field: &Field, document: &impl Document) -> u64 {
     let has_patterns = field.path.as_ref().is_some_and(Path::has_patterns);
-    let least = if has_patterns { PATH_STEPS_WITH_PATTERNS } else { PATH_STEPS };
-    least + document.bytes() as u64 * PATH_STEPS_A_BYTE
+    let min = if has_patterns { PATH_STEPS_WITH_PATTERNS } else { PATH_STEPS };
+    min + document.bytes() as u64 * PATH_STEPS_A_BYTE
 }
 
 /// Whether a field certainly has the same values in two versions of a large JSON document. For a

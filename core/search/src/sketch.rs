@@ -52,8 +52,8 @@ pub(crate) struct Target {
 /// What is known of a distance.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    pub(crate) least: f64,
-    pub(crate) most: f64,
+    pub(crate) min: f64,
+    pub(crate) max: f64,
 }
 
 /// The elements of a sketch.
@@ -103,7 +103,7 @@ impl Target {
         let size = base + swing;
         let is_finite = size < self.sizes.end;
         if !is_finite {
-            return Some(Bounds { least: f64::NEG_INFINITY, most: f64::INFINITY });
+            return Some(Bounds { min: f64::NEG_INFINITY, max: f64::INFINITY });
         }
         let cosine = f64::from(product) * f64::from(own.unit) * f64::from(gauge.unit);
         let middle = base - swing * cosine;
@@ -118,8 +118,8 @@ impl Target {
         }
         // Both units are rounded.
         let error = error(libm::sqrt(1.0 + 4.0 * f64::from(f32::EPSILON) - cosine * cosine));
-        let bounds = Bounds { least: middle - error, most: middle + error };
-        (bounds.least <= limit).then_some(bounds)
+        let bounds = Bounds { min: middle - error, max: middle + error };
+        (bounds.min <= limit).then_some(bounds)
     }
 }
 

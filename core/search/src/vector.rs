@@ -48,7 +48,7 @@ pub(crate) struct Divisor {
     rest: f64,
 }
 
-/// The room in which a stored form is made again.
+/// The headroom in which a stored form is made again.
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
     numbers: Vec<f64>,

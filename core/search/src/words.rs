@@ -41,11 +41,11 @@ impl<'w, 'a> Words<'w, 'a> {
         check_weight(self.number(option)?, option)
     }
 
-    /// A count of at most `most`, and as many arguments.
-    pub(crate) fn list(&mut self, option: &str, most: usize) -> Result<&'w [&'a [u8]], Error> {
+    /// A count of at most `max`, and as many arguments.
+    pub(crate) fn list(&mut self, option: &str, max: usize) -> Result<&'w [&'a [u8]], Error> {
         let count: usize = self.number(option)?;
-        if count > most {
-            return Err(invalid!("{option} takes at most {most} arguments"));
+        if count > max {
+            return Err(invalid!("{option} takes at most {max} arguments"));
         }
         self.0.split_off(..count).ok_or_else(|| invalid!("{option} lacks some of its arguments"))
     }

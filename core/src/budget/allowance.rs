@@ -66,7 +66,7 @@ impl Class {
 pub(crate) enum Request {
     /// It waits for the permit.
     Want,
-    /// It has the permit, or has gone on without an answer.
+    /// It has the permit, or has gone on without a reply.
     Keep,
     /// It holds these bytes, and could not ask before.
     Report,
@@ -98,7 +98,7 @@ pub(crate) struct Asker {
 
 /// A response on its way out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct Outgoing {
     pub(crate) to: Asker,
     pub(crate) id: PermitId,
     pub(crate) response: Response,
@@ -121,7 +121,7 @@ struct Entry {
     granted_at: Option<Instant>,
     is_reported: bool,
     heard_at: Instant,
-    awaits_answer: bool,
+    awaits_reply: bool,
 }
 
 /// The surroundings of an account.
@@ -157,7 +157,7 @@ impl Allowance {
             is_reported: request == Request::Report,
             heard_at: now,
             // A repeat may arrive after the return of its permit. The engine then returns it again.
-            awaits_answer: request != Request::Keep || at == self.entries.len(),
+            awaits_reply: request != Request::Keep || at == self.entries.len(),
         };
         match self.entries.get_mut(at) {
             Some(known) => *known = entry,
@@ -183,11 +183,11 @@ impl Allowance {
         self.entries.retain(|it| terms.now.since(it.heard_at) < lasts && runs(it.asker.node));
     }
 
-    /// Grants the permits that are next and fit. Returns all answers that are due.
+    /// Grants the permits that are next and fit. Returns all replies that are due.
     ///
     /// An item passes a slow one that may be waiting for it, as a command does for its reply. And
-    /// reports come in no order, so they keep a class waiting for one patience at most.
-    pub(crate) fn serve(&mut self, terms: Terms<'_>) -> Vec<Answer> {
+    /// reports come in no order, so they keep a class waiting for one request timeout at most.
+    pub(crate) fn serve(&mut self, terms: Terms<'_>) -> Vec<Outgoing> {
         let is_slow = Class::ALL.map(|class| self.is_slow(class, terms));
         let mut waits = [false; Class::ALL.len()];
         for at in 0..self.entries.len() {
@@ -195,9 +195,9 @@ impl Allowance {
             let class = id.class;
             let rivals = class.rivals_to_await(|rival| is_slow[rival as usize]);
             let is_next = !rivals.iter().any(|rival| waits[*rival as usize]);
-            if is_next && self.has_room(class, bytes, rivals, terms) {
+            if is_next && self.has_headroom(class, bytes, rivals, terms) {
                 self.entries[at].granted_at = Some(terms.now);
-                self.entries[at].awaits_answer = true;
+                self.entries[at].awaits_reply = true;
                 self.stuck_since[class as usize] = None;
                 continue;
             }
@@ -210,18 +210,18 @@ impl Allowance {
         for (since, waits) in self.stuck_since.iter_mut().zip(waits) {
             *since = waits.then(|| since.unwrap_or(terms.now));
         }
-        let answer = |entry: &mut Entry| entry.answer(waits[entry.id.class as usize]);
-        self.entries.iter_mut().filter_map(answer).collect()
+        let reply = |entry: &mut Entry| entry.reply(waits[entry.id.class as usize]);
+        self.entries.iter_mut().filter_map(reply).collect()
     }
 
-    fn has_room(&self, class: Class, bytes: usize, rivals: &[Class], terms: Terms<'_>) -> bool {
+    fn has_headroom(&self, class: Class, bytes: usize, rivals: &[Class], terms: Terms<'_>) -> bool {
         let waited = self.stuck_since[class as usize].map_or(Span(0), |at| terms.now.since(at));
-        let patience = terms.timing.patience;
+        let timeout = terms.timing.request_timeout;
         // Other threads may still be freeing the copies of the last item.
-        if class == Class::Command && terms.is_heap_short && waited < Span(patience.0 / 5) {
+        if class == Class::Command && terms.is_heap_short && waited < Span(timeout.0 / 5) {
             return false;
         }
-        let is_stuck = waited >= if class.is_urgent() { terms.grace() } else { patience };
+        let is_stuck = waited >= if class.is_urgent() { terms.grace() } else { timeout };
         self.fits(bytes, rivals, terms, |entry| entry.is_permit() || !is_stuck)
     }
 
@@ -250,7 +250,7 @@ impl Terms<'_> {
     /// How long an item waits for one that may be waiting for it. That is longer while the heap is
     /// short, but less than the command of a twin would wait.
     fn grace(self) -> Span {
-        Span(self.timing.patience.0 / if self.is_heap_short { 2 } else { 5 })
+        Span(self.timing.request_timeout.0 / if self.is_heap_short { 2 } else { 5 })
     }
 }
 
@@ -259,8 +259,8 @@ impl Entry {
         !self.is_reported
     }
 
-    fn answer(&mut self, is_awaited: bool) -> Option<Answer> {
-        if !core::mem::take(&mut self.awaits_answer) {
+    fn reply(&mut self, is_awaited: bool) -> Option<Outgoing> {
+        if !core::mem::take(&mut self.awaits_reply) {
             return None;
         }
         let response = match self.granted_at {
@@ -268,7 +268,7 @@ impl Entry {
             Some(_) if self.is_reported => is_awaited.then_some(Response::Hurry)?,
             Some(_) => Response::Grant,
         };
-        Some(Answer { to: self.asker, id: self.id, response })
+        Some(Outgoing { to: self.asker, id: self.id, response })
     }
 }
 
@@ -299,8 +299,8 @@ mod tests {
             let terms =
                 Terms { bytes: 10, is_heap_short: false, timing: &self.timing, now: self.now };
             self.allowance.expire(terms, |_| true);
-            let answers = self.allowance.serve(terms).into_iter();
-            answers.filter(|it| it.response == Response::Grant).map(|it| it.id.number).collect()
+            let replies = self.allowance.serve(terms).into_iter();
+            replies.filter(|it| it.response == Response::Grant).map(|it| it.id.number).collect()
         }
 
         fn wait(&mut self, millis: u64) {
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_keeps_others_waiting_for_one_patience() {
+    fn a_report_keeps_others_waiting_for_one_timeout() {
         let mut bench = Bench::default();
         let granted = [(); 6].map(|()| {
             bench.say(Report, 1, Rest, 30);

@@ -1,14 +1,14 @@
-//! What the allocator of a node really holds: the last line of defence, for memory that the books
-//! miss.
+//! What the allocator of a node really holds: the last line of defence, for memory that the
+//! accounts miss.
 //!
 //! **Invariant: the heap decides what a node admits, never what an entry does.**
 
 use super::{BASE_BYTES, Held, Holder};
 
 /// The reserve is an eighth of the process. A small one needs this much for its largest items.
-const LEAST_RESERVE: usize = 64 << 20;
+const MIN_RESERVE: usize = 64 << 20;
 /// Clients keep this part of their share until the heap is critical.
-const LEAST_PART: usize = 8;
+const MIN_PART: usize = 8;
 
 /// A measurement of the whole process. The last part of its limit is a *reserve*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,8 +18,8 @@ pub struct Heap {
     pub limit: usize,
     /// The bytes that count towards that limit.
     pub held: usize,
-    /// What the books of the node know of them.
-    pub booked: Held,
+    /// What the accounts of the node know of them.
+    pub accounted: Held,
 }
 
 impl Default for Heap {
@@ -31,17 +31,17 @@ impl Default for Heap {
 
 impl Heap {
     /// A measurement.
-    pub fn new(limit: usize, held: usize, booked: Held) -> Self {
-        Self { limit, held, booked }
+    pub fn new(limit: usize, held: usize, accounted: Held) -> Self {
+        Self { limit, held, accounted }
     }
 
-    /// The bytes by which the books are off. They include the program and its stacks.
-    pub fn unbooked(&self) -> usize {
-        self.held.saturating_sub(Holder::all().map(|holder| self.booked.by(holder)).sum())
+    /// The bytes by which the accounts are off. They include the program and its stacks.
+    pub fn unaccounted(&self) -> usize {
+        self.held.saturating_sub(Holder::all().map(|holder| self.accounted.by(holder)).sum())
     }
 
     /// The bytes until the reserve begins.
-    pub fn room(&self) -> usize {
+    pub fn headroom(&self) -> usize {
         (self.limit - self.reserve()).saturating_sub(self.held)
     }
 
@@ -51,9 +51,10 @@ impl Heap {
         self.overdraft() > self.reserve() / 2
     }
 
-    /// Whether defragmentation is worth trying: the heap is short, or far larger than the books.
+    /// Whether defragmentation is worth trying: the heap is short, or far larger than the accounts.
     pub fn may_be_fragmented(&self) -> bool {
-        self.room() == 0 || self.unbooked() > BASE_BYTES + self.booked.by(Holder::Keys) / 2
+        self.headroom() == 0
+            || self.unaccounted() > BASE_BYTES + self.accounted.by(Holder::Keys) / 2
     }
 
     /// The bytes by which a short heap has to change before that means anything.
@@ -63,7 +64,7 @@ impl Heap {
 
     /// The size of the reserve.
     pub fn reserve(&self) -> usize {
-        (self.limit / 8).max(LEAST_RESERVE).min(self.limit / 4)
+        (self.limit / 8).max(MIN_RESERVE).min(self.limit / 4)
     }
 
     /// The bytes that are taken from the reserve.
@@ -78,7 +79,7 @@ impl Heap {
         }
         let half = (self.reserve() / 2).max(1);
         let left = share as u128 * half.saturating_sub(self.overdraft()) as u128 / half as u128;
-        (left as usize).max(share / LEAST_PART)
+        (left as usize).max(share / MIN_PART)
     }
 }
 

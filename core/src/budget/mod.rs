@@ -2,19 +2,19 @@
 //!
 //! The driver derives a [`Budget`] from the memory of its process, and gives each engine its part
 //! in [`EngineConfig::budget`](crate::config::EngineConfig::budget). Each holder counts its own
-//! bytes, keeps them within its share, and notes the sum in the [`Books`].
+//! bytes, keeps them within its share, and notes the sum in the [`Accounts`].
 //!
 //! **Invariant: the shares add up to less than the process may use, and no holder exceeds its share
 //! by more than one item of bounded size.** Large items take turns on one allowance of the node, so
 //! their number does not grow with that of engines and partitions.
 
+mod accounts;
 pub(crate) mod allowance;
-mod books;
 mod heap;
 pub(crate) mod permits;
 mod report;
 
-pub use books::{Books, Held};
+pub use accounts::{Accounts, Held};
 pub use heap::Heap;
 pub use report::Report;
 
@@ -34,7 +34,7 @@ const SPARE_PART: usize = 8;
 /// Something whose memory grows with clients, data, partitions or time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holder {
-    /// Keys and their tables. The share is the default of `maxmemory`: see [`crate::room`].
+    /// Keys and their tables. The share is the default of `maxmemory`: see [`crate::headroom`].
     Keys,
     /// The driver's buffers for requests that no engine has taken yet.
     Input,

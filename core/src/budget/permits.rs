@@ -148,7 +148,7 @@ impl Permits {
         }
     }
 
-    /// Takes the answer of the account at a node.
+    /// Takes the reply of the account at a node.
     pub(crate) fn hear(&mut self, from: NodeId, id: PermitId, response: Response, now: Instant) {
         self.is_cut_off = false;
         if response == Response::Hurry {
@@ -184,7 +184,7 @@ impl Permits {
                     unwanted_for > fresh_for(timing)
                 }
                 // A permit that ended between two tries of the leader would never be used.
-                Purpose::CatchUp(..) => unwanted_for.0 > resend_pause.0 + timing.patience.0,
+                Purpose::CatchUp(..) => unwanted_for.0 > resend_pause.0 + timing.request_timeout.0,
                 Purpose::Command(..)
                 | Purpose::Reply(..)
                 | Purpose::Batch
@@ -198,7 +198,7 @@ impl Permits {
         }
     }
 
-    /// Goes on without the nodes that do not `answer`, or have been silent. Commands do without
+    /// Goes on without the nodes that do not `reply`, or have been silent. Commands do without
     /// those too. Only scripts do without the account of the node `me`: an engine that has lost its
     /// files has to end them, and hears no other engine meanwhile.
     pub(crate) fn skip_silent(
@@ -206,7 +206,7 @@ impl Permits {
         me: NodeId,
         timing: &Timing,
         now: Instant,
-        answers: impl Fn(NodeId) -> bool,
+        replies: impl Fn(NodeId) -> bool,
     ) {
         for permit in self.all.values_mut() {
             while let Some(Step { node, class }) = permit.next_step() {
@@ -215,7 +215,7 @@ impl Permits {
                 let skips = if node == me {
                     class == Class::Script && self.is_cut_off
                 } else {
-                    is_silent || !answers(node)
+                    is_silent || !replies(node)
                 };
                 if !skips {
                     break;
@@ -260,9 +260,10 @@ impl Permits {
     }
 
     /// Whether a large command will soon free its memory: it waits for its turn, or has begun
-    /// within the patience. An older one may itself wait for room, with its reply.
+    /// within the request timeout. An older one may itself wait for room, with its reply.
     pub(crate) fn has_recent_command(&self, timing: &Timing, now: Instant) -> bool {
-        let mut recent = self.all.values().filter(|it| now.since(it.wanted_at) < timing.patience);
+        let mut recent =
+            self.all.values().filter(|it| now.since(it.wanted_at) < timing.request_timeout);
         recent.any(|it| it.steps.iter().any(|step| step.class == Class::Command))
     }
 }
@@ -363,21 +364,21 @@ mod tests {
     }
 
     #[test]
-    fn a_command_excuses_a_tight_share_for_one_patience() {
+    fn a_command_excuses_a_tight_share_for_one_timeout() {
         let permits = &mut Permits::default();
         let timing = Timing::default();
         want(permits);
         (1..=3).for_each(|node| grant(permits, node));
         permits.begin(PURPOSE, Purpose::Command(ClientId(7), 0), 100);
         assert!(permits.has_recent_command(&timing, Instant(1)));
-        assert!(!permits.has_recent_command(&timing, Instant(0).plus(timing.patience)));
+        assert!(!permits.has_recent_command(&timing, Instant(0).plus(timing.request_timeout)));
     }
 
     #[test]
     fn the_permit_of_a_catch_up_outlasts_the_pause_of_its_leader() {
         let permits = &mut Permits::default();
         let timing = Timing::default();
-        let pause = Span(2 * timing.patience.0);
+        let pause = Span(2 * timing.request_timeout.0);
         let steps = || [Step { class: Class::CatchUp, node: NodeId(1) }].into();
         permits.want(Purpose::CatchUp(PartitionId(1), Index(7)), 100, steps, Instant(0));
         permits.end(&timing, pause, Instant(pause.0), |_| false);

@@ -12,7 +12,7 @@ use crate::ids::Key;
 use crate::store::Store;
 
 /// The most keys that the patterns of one SORT make warmer. A turn has no time for more.
-const MOST_FORMED: usize = 10_000;
+const MAX_FORMED: usize = 10_000;
 
 /// All that a table of accesses needs of a key. It is the same on each node.
 pub(crate) fn access_hash(key: Key<'_>, secret: u64) -> u32 {
@@ -36,7 +36,7 @@ pub(crate) fn accessed_by(command: &Queued<'_>, store: &Store, visit: &mut dyn F
             return;
         }
         let source = || store.get(Key { keyspace, name: args.at(1) });
-        for name in formed_names(spec, args, source).take(MOST_FORMED) {
+        for name in formed_names(spec, args, source).take(MAX_FORMED) {
             let key = Key { keyspace, name: &name };
             if exists(&key) {
                 visit(key);

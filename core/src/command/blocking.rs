@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::command::eventual::{Merging, Reason};
-use crate::command::lists::{self, ENDS, End, MOVE};
-use crate::command::numbers::{natural, parse_float};
 use crate::command::run::{Apply, Done, Run};
-use crate::command::sorted_sets::pop::{self, MIN_OR_MAX};
 use crate::command::spec::access::{ACCESS, DELETE, RW};
 use crate::command::spec::category::{LIST, SORTEDSET};
 use crate::command::spec::flag::{BLOCKING, DENYOOM, FAST, NOSCRIPT, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
+use crate::command::types::lists::{self, ENDS, End, MOVE};
+use crate::command::types::numbers::{natural, parse_float};
+use crate::command::types::sorted_sets::pop::{self, MIN_OR_MAX};
 use crate::resp::{Args, Reply, Value};
 use crate::store::{Edit, Type};
 use crate::time::Span;
@@ -36,7 +36,7 @@ const EACH_POPPED: &str = "O(N+M) where N is the number of keys and M that of re
 const POP_TIME: &str = "O(N+log(M)) where N is the number of keys and M the size of the set.";
 
 /// The longest timeout.
-const MOST_MILLIS: u64 = i64::MAX as u64 / 1_000_000;
+const MAX_MILLIS: u64 = i64::MAX as u64 / 1_000_000;
 
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     Spec::new(name, arity, run, WRITE | BLOCKING | flags).returning()
@@ -180,7 +180,7 @@ pub(crate) fn awaited_keys<'a>(spec: &Spec, args: &'a Args<'_>) -> impl Iterator
 /// How long a command waits; `None` if there is no limit. `Err` is the error to reply with.
 pub fn timeout(spec: &Spec, args: &Args<'_>) -> Result<Option<Span>, &'static str> {
     if let Some(millis) = spec.wait_for_entries(args) {
-        return Ok((1..=MOST_MILLIS).contains(&millis).then(|| Span::millis(millis)));
+        return Ok((1..=MAX_MILLIS).contains(&millis).then(|| Span::millis(millis)));
     }
     let counted = matches!(spec.keys[0].places, Places::Counted(_));
     parse_timeout(args.at(if counted { 1 } else { args.len() - 1 }))
@@ -198,7 +198,7 @@ fn parse_timeout(text: &[u8]) -> Result<Option<Span>, &'static str> {
     let millis = time.map(|time| time.as_nanos().div_ceil(1_000_000));
     let millis = millis.and_then(|millis| u64::try_from(millis).ok());
     let millis =
-        millis.filter(|&millis| millis <= MOST_MILLIS).ok_or("ERR timeout is out of range")?;
+        millis.filter(|&millis| millis <= MAX_MILLIS).ok_or("ERR timeout is out of range")?;
     Ok((millis > 0).then_some(Span::millis(millis)))
 }
 
@@ -233,7 +233,7 @@ pub fn put_back(args: &Args<'_>, taken: Value<'_>) -> Vec<Vec<u8>> {
     parts
 }
 
-/// Collects all texts in an answer.
+/// Collects all texts in a reply.
 fn flatten(value: Value<'_>, parts: &mut Vec<Vec<u8>>) {
     match value {
         Value::Bulk(text) | Value::Double(text) => parts.push(text.to_vec()),

@@ -5,7 +5,7 @@
 //! arguments are free. The commands of a transaction share one budget.
 //!
 //! **Invariant: a claim depends on the keys and the arguments alone.** It depends neither on pages
-//! nor on whether the answer is kept. The size of the budget is in the log. So a write fails on all
+//! nor on whether the reply is kept. The size of the budget is in the log. So a write fails on all
 //! replicas or on none.
 
 use core::cell::Cell;
@@ -17,17 +17,17 @@ use crate::command::spec::Spec;
 use crate::store::{Collection, Store, Type, Version};
 use crate::time::WallTime;
 
-/// Bytes that an element claims besides its own, for its place in a page or an answer.
+/// Bytes that an element claims besides its own, for its place in a page or a reply.
 pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The bytes that a write may still build.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget {
-    most: usize,
+    max: usize,
     claimed: Cell<usize>,
     /// What its quota has left for it at the start, and the bytes that it may still store.
     granted: Grant,
-    room: Cell<usize>,
+    headroom: Cell<usize>,
     /// Whether the present claims are for bytes that are stored, not only returned.
     stores: Cell<bool>,
     /// Whether the quota has refused a claim.
@@ -37,10 +37,10 @@ pub(crate) struct Budget {
 /// A [`Budget`] between two commands. It has no cells, so whatever keeps it is `Sync`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SavedBudget {
-    most: usize,
+    max: usize,
     claimed: usize,
     granted: Grant,
-    room: usize,
+    headroom: usize,
     stores: bool,
     has_refused: bool,
 }
@@ -48,10 +48,10 @@ pub(crate) struct SavedBudget {
 impl SavedBudget {
     pub(crate) fn resume(self) -> Budget {
         Budget {
-            most: self.most,
+            max: self.max,
             claimed: Cell::new(self.claimed),
             granted: self.granted,
-            room: Cell::new(self.room),
+            headroom: Cell::new(self.headroom),
             stores: Cell::new(self.stores),
             has_refused: Cell::new(self.has_refused),
         }
@@ -62,14 +62,14 @@ impl Budget {
     /// The size of a budget without a bound, which the writes of earlier levels have.
     pub(super) const UNBOUNDED: usize = usize::MAX;
 
-    /// Lets a write store or return `most` bytes, and store as many as `room` has.
+    /// Lets a write store or return `max` bytes, and store as many as `headroom` has.
     #[inline]
-    pub(crate) fn new(most: usize, room: Grant) -> Self {
+    pub(crate) fn new(max: usize, headroom: Grant) -> Self {
         Self {
-            most,
+            max,
             claimed: Cell::new(0),
-            granted: room,
-            room: Cell::new(room.bytes),
+            granted: headroom,
+            headroom: Cell::new(headroom.bytes),
             stores: Cell::new(true),
             has_refused: Cell::new(false),
         }
@@ -77,23 +77,23 @@ impl Budget {
 
     /// The same for one command.
     #[inline]
-    pub(super) fn of_write(spec: &Spec, most: usize, room: Grant) -> Self {
-        let stores = room.bytes < usize::MAX && spec.stores_its_claims();
-        Self { stores: Cell::new(stores), ..Self::new(most, room) }
+    pub(super) fn of_write(spec: &Spec, max: usize, headroom: Grant) -> Self {
+        let stores = headroom.bytes < usize::MAX && spec.stores_its_claims();
+        Self { stores: Cell::new(stores), ..Self::new(max, headroom) }
     }
 
     pub(crate) fn save(&self) -> SavedBudget {
         SavedBudget {
-            most: self.most,
+            max: self.max,
             claimed: self.claimed.get(),
             granted: self.granted,
-            room: self.room.get(),
+            headroom: self.headroom.get(),
             stores: self.stores.get(),
             has_refused: self.has_refused.get(),
         }
     }
 
-    /// Forgets the claims, but not the room that they have taken.
+    /// Forgets the claims, but not the headroom that they have taken.
     pub(super) fn renew(&self) {
         self.claimed.set(0);
     }
@@ -101,7 +101,7 @@ impl Budget {
     /// Takes over the claims of a clone.
     pub(super) fn follow(&self, clone: &Self) {
         self.claimed.set(clone.claimed.get());
-        self.room.set(clone.room.get());
+        self.headroom.set(clone.headroom.get());
         self.has_refused.set(clone.has_refused.get());
     }
 
@@ -116,7 +116,7 @@ impl Budget {
 
     /// The bytes that have taken room.
     pub(super) fn stored(&self) -> usize {
-        self.granted.bytes - self.room.get()
+        self.granted.bytes - self.headroom.get()
     }
 
     pub(super) fn has_refused(&self) -> bool {
@@ -131,8 +131,8 @@ impl Budget {
     /// Adds what the write has stored to the count of its partition.
     #[inline]
     pub(super) fn settle(&self, now: WallTime, version: Version, store: &mut Store) {
-        if self.room.get() < self.granted.counted {
-            Built::add((self.granted.counted - self.room.get()) as u64, now, version, store);
+        if self.headroom.get() < self.granted.counted {
+            Built::add((self.granted.counted - self.headroom.get()) as u64, now, version, store);
         }
     }
 
@@ -143,35 +143,36 @@ impl Budget {
 
     /// The bytes that are left to claim.
     pub(super) fn unclaimed(&self) -> usize {
-        self.most - self.claimed.get()
+        self.max - self.claimed.get()
     }
 
     /// Claims bytes. A claim that fails uses up the budget, so that a transaction cannot try it
     /// again thousands of times.
     pub(super) fn claim(&self, bytes: usize) -> Result<(), Stop<'static>> {
         let claimed = self.claimed.get().saturating_add(bytes);
-        self.claimed.set(claimed.min(self.most));
-        if claimed > self.most {
-            return Err(Stop::OverBudget(self.most));
+        self.claimed.set(claimed.min(self.max));
+        if claimed > self.max {
+            return Err(Stop::OverBudget(self.max));
         }
-        if self.stores.get() { self.take_room(bytes) } else { Ok(()) }
+        if self.stores.get() { self.take_headroom(bytes) } else { Ok(()) }
     }
 
     /// Fails as a claim of these bytes would. Otherwise it claims nothing.
     pub(super) fn foresee(&self, bytes: usize) -> Result<(), Stop<'static>> {
-        let fits = bytes <= self.unclaimed() && (!self.stores.get() || bytes <= self.room.get());
+        let fits =
+            bytes <= self.unclaimed() && (!self.stores.get() || bytes <= self.headroom.get());
         if fits { Ok(()) } else { self.claim(bytes) }
     }
 
     /// Claims room for bytes that a write stores beside those that it returns.
-    pub(super) fn claim_room(&self, bytes: usize) -> Result<(), Stop<'static>> {
-        if self.granted.covers_all { self.take_room(bytes) } else { Ok(()) }
+    pub(super) fn claim_headroom(&self, bytes: usize) -> Result<(), Stop<'static>> {
+        if self.granted.covers_all { self.take_headroom(bytes) } else { Ok(()) }
     }
 
-    fn take_room(&self, bytes: usize) -> Result<(), Stop<'static>> {
-        let rest = self.room.get().checked_sub(bytes);
+    fn take_headroom(&self, bytes: usize) -> Result<(), Stop<'static>> {
+        let rest = self.headroom.get().checked_sub(bytes);
         self.has_refused.update(|before| before || rest.is_none());
-        self.room.set(rest.ok_or(OOM)?);
+        self.headroom.set(rest.ok_or(OOM)?);
         Ok(())
     }
 
@@ -180,7 +181,7 @@ impl Budget {
         &self,
         elements: impl FnOnce() -> E,
     ) -> Result<(), Stop<'static>> {
-        if self.most == Self::UNBOUNDED {
+        if self.max == Self::UNBOUNDED {
             return Ok(());
         }
         elements().try_for_each(|element| self.claim(element.len() + ELEMENT_BYTES))

@@ -1,18 +1,18 @@
-//! CHANGES: the changes in a partition since a place from an earlier answer.
+//! CHANGES: the changes in a partition since a place from an earlier reply.
 
 use alloc::vec::Vec;
 
 use crate::command::eventual::{Merging, Reason};
 use crate::command::glob;
 use crate::command::keys::generic;
-use crate::command::numbers::parse_integer;
 use crate::command::run::{Done, Run, View};
 use crate::command::scan::Filter;
 use crate::command::scope::Scope;
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{Argument, Spec};
-use crate::command::strings::put_text;
 use crate::command::texts;
+use crate::command::types::numbers::parse_integer;
+use crate::command::types::strings::put_text;
 use crate::ids::Keyspace;
 use crate::resp::{Args, Proto, Reply};
 use crate::store::{Change, ChangeKind, Version};
@@ -35,14 +35,14 @@ pub(super) const ROWS: &[Spec] = &[generic("changes", -3, Run::Read(changes), RE
         Argument::integer("count").after("COUNT").optional(),
     ])];
 
-/// Changes that one answer holds without COUNT.
+/// Changes that one reply holds without COUNT.
 const COUNT: usize = 1_000;
-/// Bytes after which an answer ends. The client asks again for more.
+/// Bytes after which a reply ends. The client asks again for more.
 const BYTES: usize = 1 << 20;
-/// Bytes of an answer before its changes, at most.
+/// Bytes of a reply before its changes, at most.
 const HEAD_BYTES: usize = 48;
 
-/// The whole writes that an answer begins with.
+/// The whole writes that a reply begins with.
 #[derive(Clone, Copy, Debug)]
 struct Writes {
     last: Version,
@@ -90,7 +90,7 @@ fn parse_place(text: &[u8]) -> Option<u64> {
 /// 4. the string, the type of a collection, or null,
 /// 5. the deadline in milliseconds since the Unix epoch, or -1.
 ///
-/// An answer holds all changes of a write or none. It ends before a write that would outgrow its
+/// A reply holds all changes of a write or none. It ends before a write that would outgrow its
 /// bound, unless that is the first. A place that the store no longer remembers is an error.
 fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let options = ChangesOptions::parse(args)?;
@@ -112,10 +112,10 @@ fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
     let mut encoded = Vec::new();
     let mut count = 0;
     let mut last = after;
-    let room = reply.bound().left().saturating_sub(HEAD_BYTES);
+    let headroom = reply.bound().left().saturating_sub(HEAD_BYTES);
     let mut earlier = Writes { last, count, bytes: 0 };
     for change in later {
-        let full = count >= options.count || encoded.len() >= BYTES.min(room + 1);
+        let full = count >= options.count || encoded.len() >= BYTES.min(headroom + 1);
         let whole = change.version != last;
         if full && whole {
             next = last;
@@ -129,7 +129,7 @@ fn changes<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
             put(&change, reply.proto(), &mut encoded);
             count += 1;
         }
-        if encoded.len() > room && earlier.count > 0 {
+        if encoded.len() > headroom && earlier.count > 0 {
             next = earlier.last;
             count = earlier.count;
             encoded.truncate(earlier.bytes);

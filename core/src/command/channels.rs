@@ -146,7 +146,7 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[CHANNEL.optional().multiple()]),
 ];
 
-/// The answer to one name in SUBSCRIBE or UNSUBSCRIBE. `left` is the number of subscriptions.
+/// The reply to one name in SUBSCRIBE or UNSUBSCRIBE. `left` is the number of subscriptions.
 pub(crate) fn put_subscription(
     word: &str,
     name: Option<&[u8]>,

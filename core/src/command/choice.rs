@@ -5,18 +5,18 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::Items;
 
-/// Bytes of an answer that repeats elements. Without a limit, one small command could fill the
+/// Bytes of a reply that repeats elements. Without a limit, one small command could fill the
 /// memory.
-const MOST_BYTES: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
-/// Refuses to repeat the elements of a collection `count` times if the answer would be too long.
+/// Refuses to repeat the elements of a collection `count` times if the reply would be too long.
 pub(super) fn check_repeats(items: Items<'_>, count: usize) -> Result<(), &'static str> {
     // Each element also has a line with its length.
     let each = items.bytes() / items.len().max(1) + 8;
-    if count > MOST_BYTES / each {
+    if count > MAX_BYTES / each {
         return Err("ERR the answer would have more than 256 MB");
     }
     Ok(())
@@ -24,17 +24,17 @@ pub(super) fn check_repeats(items: Items<'_>, count: usize) -> Result<(), &'stat
 
 /// `count` of `len` ranks, which may repeat.
 pub(super) fn any(len: usize, count: usize, number: u64) -> impl ExactSizeIterator<Item = usize> {
-    let mut chance = chance(number);
-    (0..count).map(move |_| chance.up_to(len as u64 - 1) as usize)
+    let mut rng = rng(number);
+    (0..count).map(move |_| rng.up_to(len as u64 - 1) as usize)
 }
 
 /// `count` different ones of `len` ranks, in order; all of them if there are no more. (Bentley and
 /// Floyd, "A sample of brilliance", 1987.)
 pub(super) fn different(len: usize, count: usize, number: u64) -> BTreeSet<usize> {
-    let mut chance = chance(number);
+    let mut rng = rng(number);
     let mut chosen = BTreeSet::new();
     for last in len.saturating_sub(count)..len {
-        let rank = chance.up_to(last as u64) as usize;
+        let rank = rng.up_to(last as u64) as usize;
         if !chosen.insert(rank) {
             chosen.insert(last);
         }
@@ -42,8 +42,8 @@ pub(super) fn different(len: usize, count: usize, number: u64) -> BTreeSet<usize
     chosen
 }
 
-fn chance(number: u64) -> Chance {
-    Chance::new(Seed::from_number(number), 0)
+fn rng(number: u64) -> Rng {
+    Rng::new(Seed::from_number(number), 0)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::placement::KeyspaceSet;
 use crate::resp::Args;
 use crate::store::Store;
 
-/// The answer to such a command.
+/// The reply to such a command.
 pub(crate) const CLOSED: &str = "TRYAGAIN The keyspace changes its kind; nothing was done";
 
 /// These ask all partitions, whichever keyspace their client has selected.

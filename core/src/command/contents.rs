@@ -7,7 +7,7 @@ use crate::command::dump::{Skew, put_payload};
 use crate::command::scripts::texts::Shelf;
 use crate::command::users::kept_users;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::rdb::{HashField, Piece, StreamPart};
+use crate::rdb::{Chunk, HashField, StreamPart};
 use crate::store::{
     Catalog, ChunkReader, EVENTS, EVENTS_SETTING, Field, Head, Passing, RecordReader, Store, Type,
     Value, score_of,
@@ -42,7 +42,7 @@ pub enum Part<'a> {
     /// A key with a small value.
     Whole(Dumped<'a>),
     /// The next element of a large collection, or the next bytes of a long string or document.
-    Piece(LargeKey<'a>, Piece<'a>),
+    Chunk(LargeKey<'a>, Chunk<'a>),
     /// The next part of a large stream.
     Stream(LargeKey<'a>, StreamPart<'a>),
     /// A large value is complete. If it had expired, it had no parts.
@@ -205,25 +205,25 @@ impl Converter {
         }
         let unix_time = |at| skew.unix_time(at);
         let large = LargeKey { key, value_type, expires_at: expires_at.map(unix_time) };
-        let piece = match value_type {
-            Type::String | Type::Json => Piece::String(bytes),
-            Type::List => Piece::Element(bytes),
-            Type::Set => Piece::Member(bytes),
+        let chunk = match value_type {
+            Type::String | Type::Json => Chunk::String(bytes),
+            Type::List => Chunk::Element(bytes),
+            Type::Set => Chunk::Member(bytes),
             Type::SortedSet => {
                 let (score, member) = score_of(bytes);
-                Piece::Scored(member, score.number())
+                Chunk::Scored(member, score.number())
             }
             Type::Hash if Field::of(bytes).has_ended(now) => return Ok(()),
             Type::Hash => {
                 let Field { name, value, expires_at } = Field::of(bytes);
-                Piece::Field(HashField { name, value, expires_at: expires_at.map(unix_time) })
+                Chunk::Field(HashField { name, value, expires_at: expires_at.map(unix_time) })
             }
             Type::Stream => {
                 let part = self.records.read(bytes, unix_time)?;
                 return part.map_or(Ok(()), |part| visit(Part::Stream(large, part)));
             }
         };
-        visit(Part::Piece(large, piece))
+        visit(Part::Chunk(large, chunk))
     }
 
     /// A key with its whole value, unless it has ended.

@@ -112,13 +112,13 @@ pub(crate) fn largest_reply(
     for command in Transaction::parse(args).map_or_default(|it| it.commands) {
         let spec = command.spec;
         let args = &command.args;
-        if spec.only_answers() || spec.may_return_values(args) {
+        if spec.only_replies() || spec.may_return_values(args) {
             sum = sum.saturating_add(written).saturating_add(of_keys(spec, command.keyspace, args));
         }
         // Later commands may return what this one stores, or brings from another key.
         if spec.builds() {
             written = usize::MAX;
-        } else if !spec.only_answers() {
+        } else if !spec.only_replies() {
             let moved = if spec.is_plain { 0 } else { of_keys(spec, command.keyspace, args) };
             written = written.saturating_add(args.bytes_len() + moved);
         }

@@ -1,9 +1,9 @@
 //! Which commands count in the statistics and the slow log: only those that users send.
 //!
-//! A door sends commands of its own between those of its user, on the same connection and with the
-//! same rights. It marks each with a prefix, as in `UNCOUNTED PTTL key`. The prefix is part of the
-//! client's bytes, so it keeps its place in a pipeline and in a recording. The engine removes it on
-//! arrival: no other engine and no log sees it.
+//! A listener sends commands of its own between those of its user, on the same connection and with
+//! the same rights. It marks each with a prefix, as in `UNCOUNTED PTTL key`. The prefix is part of
+//! the client's bytes, so it keeps its place in a pipeline and in a recording. The engine removes
+//! it on arrival: no other engine and no log sees it.
 
 use crate::command::connection::Connection;
 use crate::command::table::resolve;
@@ -21,7 +21,7 @@ const PROBES: [&str; 5] = ["auth", "hello", "info", "ping", "ring|status"];
 pub enum Counting {
     /// It stands for a request of a user.
     Counted,
-    /// The same, but `WRONGTYPE` is no failure: the door then reads the key in another way.
+    /// The same, but `WRONGTYPE` is no failure: the listener then reads the key in another way.
     Tentative,
     /// It is the node's own, or a further step of a request that has been counted.
     Uncounted,

@@ -21,7 +21,7 @@ const SHORT_PLACE_BITS: u32 = Grain::Coarse.bits();
 const DROPPED_BITS: u32 = Grain::Fine.bits() - SHORT_PLACE_BITS;
 const FIRST_SHORT: u64 = 1 << Grain::Fine.bits();
 const SHORT: Range<u64> =
-    FIRST_SHORT..FIRST_SHORT + ((PartitionId::MOST.0 as u64 + 1) << SHORT_PLACE_BITS);
+    FIRST_SHORT..FIRST_SHORT + ((PartitionId::MAX.0 as u64 + 1) << SHORT_PLACE_BITS);
 
 const _: () = assert!(SHORT.end <= 10_u64.pow(14), "a short cursor has at most 14 digits");
 const _: () = assert!(SHORT.end <= 1 << PLACE_BITS, "no long cursor looks like a short one");
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn each_cursor_leads_to_its_place_in_both_forms() {
-        for id in [1, 31, 32, PartitionId::MOST.0].map(PartitionId) {
+        for id in [1, 31, 32, PartitionId::MAX.0].map(PartitionId) {
             for place in [0, 1 << 10, LAST_PLACE] {
                 let cursor = Cursor { partition: Some(id), place };
                 assert!(cursor.short() < 100_000_000_000_000, "{cursor:?}");

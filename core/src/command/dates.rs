@@ -20,7 +20,7 @@ const MARK: &[u8] = b"+@";
 /// Stands for the version of a key or field that has ended, and is not removed yet.
 pub(crate) const LATEST: Version = Version(u64::MAX);
 /// The most changes that are searched for a missing key.
-const MOST_CHANGES: usize = 4_096;
+const MAX_CHANGES: usize = 4_096;
 
 /// Follows the reply to a dated read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ fn is_absent_from_history(key: Key<'_>, version: Version, store: &Store) -> bool
     let history = store.changes();
     let before = version.0.checked_sub(1).filter(|_| history.kept());
     before.and_then(|before| history.since(Version(before))).is_some_and(|mut changes| {
-        let mut first = changes.by_ref().take(MOST_CHANGES);
+        let mut first = changes.by_ref().take(MAX_CHANGES);
         first.all(|it| it.key != key && it.kind != ChangeKind::Cleared) && changes.next().is_none()
     })
 }

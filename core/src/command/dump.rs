@@ -7,8 +7,8 @@ use crate::command::operation::items_for;
 use crate::command::run::{Done, Run, Stop, View};
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{ONLY_KEY, Spec, TAKE};
-use crate::command::stream_payload::put_stream;
 use crate::command::types::ModuleType;
+use crate::command::types::stream_payload::put_stream;
 use crate::rdb::{self, Form, HashField};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
@@ -98,7 +98,7 @@ fn put_body(
     out: &mut Vec<u8>,
 ) -> Form {
     let items = match content {
-        Content::Text(text) => return rdb::put_text(out, text.len(), text.pieces()),
+        Content::Text(text) => return rdb::put_text(out, text.len(), text.chunks()),
         Content::Items(items) => items,
     };
     match items.value_type() {

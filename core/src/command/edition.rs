@@ -13,8 +13,8 @@
 use crate::command::restore::{self, RESTORE, RESTORE_0_8};
 use crate::command::run::Run;
 use crate::command::spec::Spec;
-use crate::command::streams::{info, read};
 use crate::command::table::{self, CommandId};
+use crate::command::types::streams::{info, read};
 use crate::resp::Args;
 use crate::ring::Level;
 

@@ -2,13 +2,13 @@
 
 use crate::command::eventual::Merging;
 use crate::command::keys::generic;
-use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::spec::access::{ACCESS, RW, UPDATE};
 use crate::command::spec::flag::{FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
-use crate::command::strings::{return_text, string};
 use crate::command::texts;
+use crate::command::types::numbers::integer;
+use crate::command::types::strings::{return_text, string};
 use crate::resp::{Args, Reply};
 use crate::time::WallTime;
 

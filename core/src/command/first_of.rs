@@ -1,8 +1,8 @@
 //! The arguments of LMPOP, ZMPOP and the forms of both that wait: they take elements from the first
 //! of several keys that has any.
 
-use crate::command::numbers::natural;
 use crate::command::texts;
+use crate::command::types::numbers::natural;
 use crate::resp::Args;
 
 /// `numkeys key [key ...] end [COUNT count]`.

@@ -2,7 +2,7 @@
 
 use crate::command::operation::command_of;
 use crate::command::transaction::Transaction;
-use crate::command::{CommandId, Piece, Scope, Spec, Step, each_command};
+use crate::command::{CommandId, Scope, Spec, Step, WriteSet, each_command};
 use crate::ids::Keyspace;
 use crate::placement::KeyspaceSet;
 use crate::resp::ArgsBuffer;
@@ -25,8 +25,8 @@ pub(crate) struct Effect {
 
 impl Effect {
     pub(crate) fn of(op: &[u8]) -> Self {
-        if let Ok(Step::Finish(_, piece)) = Step::take(op) {
-            return Self::of_piece(piece);
+        if let Ok(Step::Finish(_, write_set)) = Step::take(op) {
+            return Self::of_write_set(write_set);
         }
         let Some(command) = command_of(op) else { return Self::default() };
         if command.spec.scope != Scope::Exec {
@@ -38,9 +38,9 @@ impl Effect {
         commands.fold(Self::default(), |effect, it| effect.with(it.spec, it.keyspace))
     }
 
-    pub(crate) fn of_piece(piece: Piece<'_>) -> Self {
+    pub(crate) fn of_write_set(write_set: WriteSet<'_>) -> Self {
         let mut effect = Self::default();
-        each_command(piece.calls(), |it| effect = effect.with(it.spec, it.keyspace));
+        each_command(write_set.calls(), |it| effect = effect.with(it.spec, it.keyspace));
         effect
     }
 

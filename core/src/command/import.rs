@@ -12,10 +12,10 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
-use crate::command::numbers::parse_integer;
 use crate::command::run::{Apply, Done, Keys, Stop};
 use crate::command::scripts::clear_scripts;
 use crate::command::table::CommandId;
+use crate::command::types::numbers::parse_integer;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
@@ -33,7 +33,7 @@ const MALFORMED: &str = "ERR malformed import";
 const CLEAR: u8 = u8::MAX;
 /// Begins a second argument of [`Import::shifted`].
 const SHIFTED: u8 = CLEAR - 1;
-/// Such an import is done if its answer is this number plus the time of the log.
+/// Such an import is done if its reply is this number plus the time of the log.
 const FIRST_TIME: u64 = 16;
 /// The place of a sweep that has ended.
 const SWEPT_ALL: (Keyspace, u64) = (Keyspace::SETTINGS, 0);
@@ -55,7 +55,7 @@ pub struct Import {
     pub sealed_at: Option<Stamp>,
 }
 
-/// The answers to the command, as integers.
+/// The replies to the command, as integers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Imported {
     /// Send the next import.
@@ -93,12 +93,12 @@ pub(super) fn import<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_
         Some(([SHIFTED, shift @ ..], records)) => (Some(i64::from_le_bytes(*shift)), records),
         _ => (None, args.at(3)),
     };
-    let answer = progress.take(&import, (shift.unwrap_or(0), records), &mut keys);
-    let answer = answer.map_err(|_| MALFORMED)?;
+    let response = progress.take(&import, (shift.unwrap_or(0), records), &mut keys);
+    let response = response.map_err(|_| MALFORMED)?;
     keys.store.set(key, &progress.encode(), None, keys.applying.version);
     match shift {
-        Some(_) if answer == Imported::Done => reply.count(FIRST_TIME + keys.applying.now.0),
-        _ => reply.count(answer as u64),
+        Some(_) if response == Imported::Done => reply.count(FIRST_TIME + keys.applying.now.0),
+        _ => reply.count(response as u64),
     }
     Ok(())
 }
@@ -199,7 +199,7 @@ impl Import {
         [CLEAR, keyspace.0].into()
     }
 
-    /// A second argument whose times the receiver puts off by `shift` ms. The answer then has the
+    /// A second argument whose times the receiver puts off by `shift` ms. The reply then has the
     /// time of its log.
     pub(crate) fn shifted(shift: i64, argument: &[u8]) -> Vec<u8> {
         [&[SHIFTED][..], &shift.to_le_bytes(), argument].concat()
@@ -234,24 +234,24 @@ impl Import {
 }
 
 impl Imported {
-    /// Reads an answer. After an error or a lost answer, the import is sent again.
-    pub(crate) fn of(answer: &[u8]) -> Self {
-        match answer {
+    /// Reads a reply. After an error or a lost reply, the import is sent again.
+    pub(crate) fn of(reply: &[u8]) -> Self {
+        match reply {
             b":0\r\n" => Self::Done,
             b":2\r\n" => Self::Refused,
-            _ if Self::time_in(answer).is_some() => Self::Done,
+            _ if Self::time_in(reply).is_some() => Self::Done,
             _ => Self::Again,
         }
     }
 
-    /// Whether an answer says that the import has removed keys, and may find more.
-    pub(crate) fn is_sweeping(answer: &[u8]) -> bool {
-        answer == b":1\r\n"
+    /// Whether a reply says that the import has removed keys, and may find more.
+    pub(crate) fn is_sweeping(reply: &[u8]) -> bool {
+        reply == b":1\r\n"
     }
 
     /// The time of the log at which an import with a shift was done.
-    pub(crate) fn time_in(answer: &[u8]) -> Option<WallTime> {
-        let number = parse_integer(answer.strip_prefix(b":")?.strip_suffix(b"\r\n")?)?;
+    pub(crate) fn time_in(reply: &[u8]) -> Option<WallTime> {
+        let number = parse_integer(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)?;
         u64::try_from(number).ok()?.checked_sub(FIRST_TIME).map(WallTime)
     }
 }

@@ -3,18 +3,18 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::command::numbers::{integer, length, parse_integer};
 use crate::command::run::{Done, Run, View};
 use crate::command::spec::access::RO;
 use crate::command::spec::category::KEYSPACE;
 use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, READONLY, STALE};
 use crate::command::spec::{Argument, KeySpec, ONLY_KEY, Spec};
 use crate::command::texts;
+use crate::command::types::numbers::{integer, length, parse_integer};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::store::{Content, Field, Text, Type, Value, score_of};
 
 /// Redis stores strings up to this length together with their object.
-const EMBEDDED_MOST: usize = 44;
+const MAX_EMBEDDED: usize = 44;
 
 /// Redis keeps short elements in a list, up to this length.
 const LISTED_ITEM: usize = 64;
@@ -157,9 +157,8 @@ fn encoding_of(content: Content<'_>) -> &'static str {
         Content::Items(items) => items,
     };
     let short = |item: &[u8]| item.len() <= LISTED_ITEM;
-    let listed = |most, short: fn(&[u8]) -> bool| {
-        items.len() <= most && items.read().all(|item| short(&item))
-    };
+    let listed =
+        |max, short: fn(&[u8]) -> bool| items.len() <= max && items.read().all(|item| short(&item));
     let is_number = |item: &[u8]| parse_integer(item).is_some();
     match items.value_type() {
         Type::Set if listed(512, is_number) => "intset",
@@ -186,7 +185,7 @@ fn encoding_of(content: Content<'_>) -> &'static str {
 fn encoding_of_text(bytes: Text<'_>) -> &'static str {
     if bytes.whole().and_then(parse_integer).is_some() {
         "int"
-    } else if bytes.len() <= EMBEDDED_MOST {
+    } else if bytes.len() <= MAX_EMBEDDED {
         "embstr"
     } else {
         "raw"

@@ -1,9 +1,9 @@
 //! The figures of `INFO keyspace` for one partition.
 
-use crate::command::numbers::parse_integer;
 use crate::command::run::{Done, Run, View};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
+use crate::command::types::numbers::parse_integer;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 

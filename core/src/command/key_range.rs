@@ -13,15 +13,15 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::keys::{WALK, generic};
-use crate::command::numbers::integer;
 use crate::command::run::{Done, Run, Stop, View};
 use crate::command::scan::scan_cursor;
 use crate::command::scope::{Merge, Scope};
-use crate::command::sorted_sets::Place;
 use crate::command::spec::flag::{NO_MULTI, NOSCRIPT, READONLY};
 use crate::command::spec::{Argument, Spec};
 use crate::command::table::CommandId;
 use crate::command::texts;
+use crate::command::types::numbers::integer;
+use crate::command::types::sorted_sets::Place;
 use crate::resp::{Args, ArgsBuffer, Reply, Value, decode};
 use crate::ring::Level;
 
@@ -45,7 +45,7 @@ pub(crate) static KEYRANGE_STEP: Spec =
 
 const DEFAULT_LIMIT: usize = 100;
 /// A page is merged and sent within a turn.
-const MOST_LIMIT: usize = 10_000;
+const MAX_LIMIT: usize = 10_000;
 const WRONG_LIMIT: &str = "ERR LIMIT must be a number from 1 to 10000";
 /// A longer name is not worth a copy in each step as its upper bound.
 const BOUND_BYTES: usize = 1 << 10;
@@ -140,7 +140,7 @@ struct Page<Name> {
 
 impl<Name: AsRef<[u8]> + Ord> Page<Name> {
     fn new(limit: usize) -> Self {
-        assert!((1..=MOST_LIMIT).contains(&limit), "the limit was checked");
+        assert!((1..=MAX_LIMIT).contains(&limit), "the limit was checked");
         Self { names: BTreeSet::new(), limit, bytes: 0 }
     }
 
@@ -168,7 +168,7 @@ impl<Name: AsRef<[u8]> + Ord> Page<Name> {
 
 fn parse_limit(text: &[u8]) -> Result<usize, &'static str> {
     let limit = integer(text).ok().and_then(|limit| usize::try_from(limit).ok());
-    limit.filter(|limit| (1..=MOST_LIMIT).contains(limit)).ok_or(WRONG_LIMIT)
+    limit.filter(|limit| (1..=MAX_LIMIT).contains(limit)).ok_or(WRONG_LIMIT)
 }
 
 /// `keyrange_step min max limit cursor count`: replies with the next cursor, which is 0 at the end,

@@ -2,7 +2,6 @@
 
 use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
-use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
 use crate::command::spec::access::{ACCESS, DELETE, INSERT, OW, RM, RO, RW, UPDATE};
@@ -10,6 +9,7 @@ use crate::command::spec::category::{DANGEROUS, KEYSPACE};
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Spec};
 use crate::command::texts;
+use crate::command::types::numbers::integer;
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::resp::{Args, Reply};
 use crate::store::EventClass;

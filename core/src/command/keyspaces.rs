@@ -6,7 +6,6 @@ use crate::command::budget::{Budget, ELEMENT_BYTES};
 use crate::command::eventual::{Merging, Reason};
 use crate::command::keys::{duplicate, generic};
 use crate::command::long::keys_of;
-use crate::command::numbers::{integer, parse_integer};
 use crate::command::run::{Apply, Done, Run, Stop};
 use crate::command::scope::{Merge, Scope};
 use crate::command::spec::access::{ACCESS, RW, TWO_KEYSPACES, UPDATE};
@@ -15,6 +14,7 @@ use crate::command::spec::flag::{FAST, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Spec};
 use crate::command::table::CommandId;
 use crate::command::texts;
+use crate::command::types::numbers::{integer, parse_integer};
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
@@ -51,13 +51,13 @@ pub(crate) const SWAPDB: CommandId = CommandId::named("swapdb");
 
 /// The most keys that SWAPDB moves. Each keyspace hashes its keys in its own way, so all of them
 /// move, while their partition waits. Logs replay by this number.
-const SWAP_MOST: u64 = 100_000;
+const MAX_SWAP: u64 = 100_000;
 const TOO_MANY: &str = "ERR SWAPDB moves at most 100000 keys; nothing was changed";
 
-/// The answer to MOVE if the key would change its partition.
+/// The reply to MOVE if the key would change its partition.
 pub(crate) const MOVE_APART: &str = "CROSSSLOT The key belongs to another partition in that \
                                      keyspace: use DUMP and RESTORE, or a cluster with one partition";
-/// The answer to SWAPDB if it would change several partitions.
+/// The reply to SWAPDB if it would change several partitions.
 pub(crate) const SWAP_APART: &str = "CROSSSLOT SWAPDB needs both keyspaces in the same partition, \
                                      as in a cluster with one partition";
 const NOT_INT: &str = "ERR value is out of range, value must between -2147483648 and 2147483647";
@@ -92,7 +92,7 @@ fn swapdb<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     let keys = apply.keys()?;
     if first != second {
         let count = keys.store.len(first) + keys.store.len(second);
-        if count > SWAP_MOST {
+        if count > MAX_SWAP {
             return Err(TOO_MANY.into());
         }
         if keys.store.has_open_journal() {

@@ -40,7 +40,7 @@ pub struct LongCommand {
     store: Store,
     state: State,
     /// The bound of its reply.
-    most: usize,
+    max: usize,
     /// Milliseconds by which the time of the log is ahead of Unix time.
     skew: i64,
     /// Only in the twin of an operation with scripts.
@@ -95,8 +95,8 @@ const STOPPED: &str = "the write was read before it stopped";
 /// The state of the partition that the command sees, besides its keys.
 #[derive(Clone, Copy, Debug)]
 enum State {
-    Read { log: WallTime, clock: WallTime, chance: u64 },
-    Write { now: WallTime, version: Version, budget: usize, room: Grant },
+    Read { log: WallTime, clock: WallTime, seed: u64 },
+    Write { now: WallTime, version: Version, budget: usize, headroom: Grant },
 }
 
 /// The result of a [`LongCommand`].
@@ -146,8 +146,8 @@ impl LongCommand {
         reading: Reading<'_>,
         store: &Store,
     ) -> Self {
-        let Reading { log, clock, chance, .. } = reading;
-        let state = State::Read { log, clock, chance };
+        let Reading { log, clock, seed, .. } = reading;
+        let state = State::Read { log, clock, seed };
         let bytes = args.encoded();
         Self::new(spec, keyspace, proto, OwnedArgs::Read(bytes), state, store)
     }
@@ -155,25 +155,25 @@ impl LongCommand {
     /// The same with the bound of its reply, and the skew of its log.
     pub(crate) fn read_within(
         &Queued { spec, keyspace, ref args }: &Queued<'_>,
-        (proto, most): (Proto, usize),
+        (proto, max): (Proto, usize),
         (reading, skew): (Reading<'_>, i64),
         store: &Store,
     ) -> Self {
-        Self { most, skew, ..Self::read(spec, keyspace, proto, args, reading, store) }
+        Self { max, skew, ..Self::read(spec, keyspace, proto, args, reading, store) }
     }
 
     /// A copy of a write that is about to be applied. When it runs, it gives the same reply. `None`
     /// if the write needs keys that it does not name.
     pub(crate) fn twin(
         (op, write): (&[u8], &Queued<'_>),
-        (proto, most): (Proto, usize),
+        (proto, max): (Proto, usize),
         applying: Applying<'_>,
         store: &Store,
     ) -> Option<Self> {
         if !needs_only_its_keys(write.spec, &write.args) {
             return None;
         }
-        let mut twin = Self::write(op.to_vec(), 0..op.len(), proto, applying, store).within(most);
+        let mut twin = Self::write(op.to_vec(), 0..op.len(), proto, applying, store).within(max);
         // Nobody reads its history of changes, whose first chunk is large.
         twin.store.remember_changes(0, store.changes().last());
         Some(twin)
@@ -188,11 +188,11 @@ impl LongCommand {
         rerun: Rerun,
     ) -> Self {
         let command @ Command { spec, keyspace, budget, .. } = command_of(op).expect(STOPPED);
-        let state = State::Write { now, version, budget, room: command.room(&store) };
+        let state = State::Write { now, version, budget, headroom: command.headroom(&store) };
         let args = OwnedArgs::Write { batch: op.to_vec(), operation: 0..op.len() };
-        let most = usize::MAX;
+        let max = usize::MAX;
         let rerun = Some(rerun.into());
-        Self { spec, keyspace, proto, args, store, state, most, skew: 0, rerun, date: None }
+        Self { spec, keyspace, proto, args, store, state, max, skew: 0, rerun, date: None }
     }
 
     /// A write that has stopped: an operation in a batch.
@@ -205,7 +205,7 @@ impl LongCommand {
     ) -> Self {
         let command @ Command { spec, keyspace, budget, .. } =
             command_of(&batch[operation.clone()]).expect(STOPPED);
-        let state = State::Write { now, version, budget, room: command.room(store) };
+        let state = State::Write { now, version, budget, headroom: command.headroom(store) };
         Self::new(spec, keyspace, proto, OwnedArgs::Write { batch, operation }, state, store)
     }
 
@@ -232,7 +232,7 @@ impl LongCommand {
             args,
             store: part,
             state,
-            most: usize::MAX,
+            max: usize::MAX,
             skew: 0,
             rerun: None,
             date: None,
@@ -257,8 +257,8 @@ impl LongCommand {
 
     /// Bounds its reply, as [`Reply::within`] does.
     #[must_use]
-    pub fn within(self, most: usize) -> Self {
-        Self { most, ..self }
+    pub fn within(self, max: usize) -> Self {
+        Self { max, ..self }
     }
 
     /// Its memory, without the values that it shares with its partition.
@@ -285,7 +285,7 @@ impl LongCommand {
             bytes += values.map(|value| reply_size(value.content)).sum::<usize>();
             is_bound &= COPYING.contains(&it.spec.name);
         });
-        (bytes.min(self.most), is_bound)
+        (bytes.min(self.max), is_bound)
     }
 
     /// Visits each shared value that its partition has no longer, with its size. Returns the number
@@ -331,7 +331,7 @@ impl LongCommand {
             return self.run().reply;
         };
         let applying = Applying { now, version, steps: usize::MAX, visited: &Cell::new(0) };
-        rerun.run(batch, applying, self.store, (self.proto, self.most))
+        rerun.run(batch, applying, self.store, (self.proto, self.max))
     }
 
     /// Ends a read with an error.
@@ -367,24 +367,24 @@ impl LongCommand {
 
     /// Runs the command.
     pub fn run(self) -> LongResult {
-        let Self { spec, keyspace, proto, args, mut store, state, most, skew, date, .. } = self;
+        let Self { spec, keyspace, proto, args, mut store, state, max, skew, date, .. } = self;
         let mut buffer = ArgsBuffer::default();
         let mut bytes = Vec::new();
         let command = Queued { spec, keyspace, args: args.decode(&mut buffer) };
         let found = Cell::new(Found::default());
         let visited = &Cell::new(0);
-        let reply = &mut Reply::new(&mut bytes, proto).within(most);
+        let reply = &mut Reply::new(&mut bytes, proto).within(max);
         let outcome = match state {
-            State::Read { log, clock, chance } => {
+            State::Read { log, clock, seed } => {
                 let steps = usize::MAX;
-                let reading = Reading { log, clock, chance, found: &found, steps };
+                let reading = Reading { log, clock, seed, found: &found, steps };
                 command.read(command.source(&store), (reading, skew), reply)
             }
-            State::Write { now, version, budget, room } => {
+            State::Write { now, version, budget, headroom } => {
                 let steps = usize::MAX;
                 let applying = Applying { now, version, steps, visited };
                 let store = &mut store;
-                let budget = &Budget::of_write(spec, budget, room);
+                let budget = &Budget::of_write(spec, budget, headroom);
                 match command.write(store, (applying, budget), None, reply) {
                     Ok(()) => budget.settle(now, version, store),
                     Err(stop) => Refusal { spec, stop }.put(reply),
@@ -425,11 +425,11 @@ pub(crate) enum Identity {
 
 impl Identity {
     fn of(value: Value<'_>) -> Self {
-        let mix = |sum: u64, piece: &[u8]| {
-            (sum ^ piece.as_ptr().addr() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(32)
+        let mix = |sum: u64, chunk: &[u8]| {
+            (sum ^ chunk.as_ptr().addr() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(32)
         };
         match value.content {
-            Content::Text(text) => Self::Blocks(text.pieces().fold(text.len() as u64, mix)),
+            Content::Text(text) => Self::Blocks(text.chunks().fold(text.len() as u64, mix)),
             Content::Items(_) => Self::Version(value.version),
         }
     }
@@ -465,7 +465,7 @@ pub(super) fn needs_only_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
 
 /// Whether a part of a store shares a value. It may copy shorter ones.
 fn is_shared(value: Value<'_>) -> bool {
-    value.content.bytes() > Text::WHOLE_MOST / 4
+    value.content.bytes() > Text::MAX_WHOLE / 4
 }
 
 /// The keys that a command needs.

@@ -46,7 +46,7 @@ pub(super) fn runs_in_place(spec: &Spec, args: &Args<'_>) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct Detour {
     /// The items that one call may declare within a turn.
-    most: usize,
+    max: usize,
     /// What is left of this turn for scans and sorts, and for SWAPDB.
     undeclared: usize,
     swapped: usize,
@@ -68,7 +68,7 @@ enum Stage {
 impl Detour {
     /// A turn begins, with these [`Limits`](crate::config::Limits).
     pub(super) fn begin_turn(&mut self, steps: usize, write_steps: usize) {
-        self.most = steps.max(FEW_ITEMS);
+        self.max = steps.max(FEW_ITEMS);
         self.undeclared = steps;
         self.swapped = write_steps.max(1);
     }
@@ -108,14 +108,14 @@ impl Detour {
             _ => unreachable!("nothing goes on while a call is away"),
         }
         if self.admits(command, store) {
-            let reading = (Reading { steps: self.most, ..reading }, store.skew());
+            let reading = (Reading { steps: self.max, ..reading }, store.skew());
             let counted = count_read(command, store, reading, reply);
             if counted != Err(Stop::Long) {
                 return counted;
             }
         }
-        let Reading { log, clock, chance, found, .. } = reading;
-        let state = State::Read { log, clock, chance, found: found.clone() };
+        let Reading { log, clock, seed, found, .. } = reading;
+        let state = State::Read { log, clock, seed, found: found.clone() };
         self.leave(command, state, store, reply)
     }
 
@@ -136,7 +136,7 @@ impl Detour {
         }
         let before = budget.clone();
         if self.admits(command, store) {
-            let applying = Applying { steps: self.most, visited: &Cell::new(0), ..applying };
+            let applying = Applying { steps: self.max, visited: &Cell::new(0), ..applying };
             let counted = count_write(command, store, (applying, budget), reply);
             if counted != Err(Stop::Long) {
                 return counted;
@@ -205,7 +205,7 @@ pub(crate) struct LongCall {
 /// What a call sees and counts, besides its keys.
 #[derive(Debug)]
 enum State {
-    Read { log: WallTime, clock: WallTime, chance: u64, found: Cell<Found> },
+    Read { log: WallTime, clock: WallTime, seed: u64, found: Cell<Found> },
     Write { now: WallTime, version: Version, budget: Budget },
 }
 
@@ -223,7 +223,7 @@ impl LongCall {
     pub(crate) fn largest_reply(&self) -> usize {
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&self.args).expect(ENCODED);
-        if !self.spec.only_answers() && !self.spec.may_return_values(&args) {
+        if !self.spec.only_replies() && !self.spec.may_return_values(&args) {
             return 0;
         }
         largest_reply(self.spec, self.keyspace, &args, &self.part).min(self.bound.left())
@@ -236,8 +236,8 @@ impl LongCall {
         let command = &Queued { spec, keyspace, args: buffer.decode(&self.args).expect(ENCODED) };
         let reply = &mut self.bound.resume(&mut self.reply);
         let counted = match self.state {
-            State::Read { log, clock, chance, ref found } => {
-                let reading = Reading { log, clock, chance, found, steps };
+            State::Read { log, clock, seed, ref found } => {
+                let reading = Reading { log, clock, seed, found, steps };
                 count_read(command, command.source(part), (reading, part.skew()), reply)
             }
             State::Write { now, version, ref budget } => {
@@ -317,7 +317,7 @@ fn count_write(
     match command.write(store, (applying, budget), None, reply) {
         Ok(()) => {}
         Err(Stop::Long) => return Err(Stop::Long),
-        Err(Stop::OverBudget(most)) => return Err(Stop::OverBudget(most)),
+        Err(Stop::OverBudget(max)) => return Err(Stop::OverBudget(max)),
         Err(Stop::Error(OOM)) => return Err(OOM.into()),
         Err(stop) => Refusal { spec: command.spec, stop }.put(reply),
     }

@@ -1,4 +1,4 @@
-//! Merges the answers of the parts of a command into one.
+//! Merges the replies of the parts of a command into one.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString as _};
@@ -9,9 +9,9 @@ use crate::command::connection::{NO_SUCH_CLIENT, merge_info, merge_roles, spikes
 use crate::command::scope::Merge;
 use crate::resp::{Items, Reply, Value, decode};
 
-/// Merges `parts`: the encoded answers of the partitions, in the protocol version of `reply`.
+/// Merges `parts`: the encoded replies of the partitions, in the protocol version of `reply`.
 /// `order` has the part of each key (only [`Merge::ByKey`] needs it). If a part failed, its error
-/// is the answer. `Err`: the parts are no answers to the command, and nothing is written.
+/// is the reply. `Err`: the parts are no replies to the command, and nothing is written.
 pub(crate) fn merge(
     how: Merge,
     parts: &[&[u8]],
@@ -53,8 +53,8 @@ pub(crate) fn merge(
             Ok(())
         }
         Merge::Reached { by_address } => reached(arrays(values)?, by_address, reply),
-        Merge::Drawn(chance) => {
-            drawn(&values, chance, reply);
+        Merge::Drawn(seed) => {
+            drawn(&values, seed, reply);
             Ok(())
         }
         Merge::Killed => killed(&values, reply),
@@ -97,14 +97,14 @@ fn values_of<'a>(
     Ok(Some(values))
 }
 
-fn drawn(values: &[Value<'_>], chance: u64, reply: &mut Reply<'_>) {
+fn drawn(values: &[Value<'_>], seed: u64, reply: &mut Reply<'_>) {
     let offers = values.chunks(2).filter_map(|pair| match *pair {
         // The key may have come after the count.
         [Value::Integer(keys), Value::Bulk(name)] => Some((keys.max(1).unsigned_abs(), name)),
         _ => None,
     });
     let total = offers.clone().fold(0, |total: u64, (keys, _)| total.saturating_add(keys));
-    let mut rank = chance % total.max(1);
+    let mut rank = seed % total.max(1);
     for (keys, name) in offers {
         if rank < keys {
             return reply.bulk(name);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_become_one_answer() {
+    fn parts_become_one_reply() {
         check(Merge::Sum, &[":1\r\n", ":0\r\n", ":12\r\n"], &[], Ok(":13\r\n"));
         check(Merge::AllOk, &["+OK\r\n", "+OK\r\n"], &[], Ok("+OK\r\n"));
         let lists = ["*2\r\n$1\r\na\r\n$-1\r\n", "*0\r\n", "*1\r\n$1\r\nb\r\n"];
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_one_node_become_one_answer() {
+    fn parts_of_one_node_become_one_reply() {
         check(Merge::Killed, &[":0\r\n", ":2\r\n"], &[], Ok("+OK\r\n"));
         check(Merge::Killed, &[":0\r\n", ":0\r\n"], &[], Ok("-ERR No such client\r\n"));
         let lists = ["$21\r\nid=7 name=\nid=12 x=1\n\r\n", "$0\r\n\r\n", "$7\r\nid=9 y\n\r\n"];
@@ -322,14 +322,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_part_that_found_anything_is_the_answer() {
+    fn the_first_part_that_found_anything_is_the_reply() {
         check(Merge::FirstFound, &["$-1\r\n", "$1\r\na\r\n"], &[], Ok("$1\r\na\r\n"));
         check(Merge::FirstFound, &["$-1\r\n", "$-1\r\n"], &[], Ok("$-1\r\n"));
         check(Merge::FirstFound, &[], &[], Ok("$-1\r\n"));
     }
 
     #[test]
-    fn an_error_of_a_part_is_the_answer() {
+    fn an_error_of_a_part_is_the_reply() {
         let error = "-CLUSTERDOWN no\r\n";
         for how in [Merge::Sum, Merge::AllOk, Merge::Concat, Merge::ByKey] {
             check(how, &[error], &[], Ok(error));

@@ -8,14 +8,12 @@ pub mod access;
 mod accessed;
 mod across;
 mod audience;
-mod bitmaps;
 mod blocking;
 mod budget;
 mod changes;
 mod channels;
 mod choice;
 mod closed;
-mod comparisons;
 pub mod connection;
 pub mod contents;
 mod cost;
@@ -28,14 +26,10 @@ mod events;
 mod eventual;
 mod evict;
 mod expiry;
-mod field_expiry;
-mod field_values;
 mod first_of;
 mod flush;
 pub mod glob;
 mod guard;
-mod hashes;
-mod hyperloglog;
 mod import;
 mod inspect;
 mod key_counts;
@@ -43,14 +37,12 @@ mod key_range;
 mod keys;
 mod keyspaces;
 mod likeness;
-mod lists;
 mod long;
 mod long_call;
 mod merge;
 mod moments;
 mod named_keys;
 mod notes;
-mod numbers;
 mod operation;
 mod quota;
 mod reading_transaction;
@@ -61,17 +53,10 @@ mod scan;
 mod scope;
 mod scripts;
 mod search;
-mod set_operations;
-mod sets;
 mod shared_settings;
 mod sort;
-mod sorted_sets;
 mod spanning;
 pub mod spec;
-mod stream_payload;
-mod streams;
-mod strings;
-mod substrings;
 mod table;
 mod tables;
 #[cfg(test)]
@@ -86,9 +71,9 @@ mod watch;
 pub(crate) use accessed::{access_hash, accessed_by, counts_as_access};
 pub(crate) use across::accessed_by_calls;
 pub(crate) use across::{
-    Batch, BatchLimits, Draft, DraftLimits, Excerpt, Execution, Horizons, Host, LOCKED, LongPiece,
-    Next, Pass, Piece, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, dated_replies,
-    each_command, may_cross, meets_locks, refuses_locked,
+    Batch, BatchLimits, Draft, DraftLimits, Excerpt, Execution, Horizons, Host, LOCKED,
+    LongWriteSet, Next, Pass, Ran, ReadAcross, Site, Step, TOO_LARGE, UNAVAILABLE, WriteSet,
+    dated_replies, each_command, may_cross, meets_locks, refuses_locked,
 };
 pub(crate) use audience::stored::has_audience;
 pub(crate) use audience::{Audience, Party, Update};
@@ -100,7 +85,6 @@ pub(crate) use channels::begin_message;
 pub use channels::{ByChannel, ChannelKind};
 pub(crate) use channels::{Subscribers, encode_message, is_of_events, put_subscription};
 pub(crate) use closed::{CLOSED, meets_closed};
-use comparisons::exceeds_level;
 pub(crate) use cost::{Ceiling, Growth, largest_reply, needs_memory};
 pub use counting::Counting;
 pub(crate) use cursor::{Cursor, ScanStep};
@@ -126,7 +110,6 @@ pub(crate) use long_call::{Detour, LongCall};
 pub(crate) use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
-pub(crate) use numbers::{decimal, parse_integer};
 pub use operation::{
     Applied, apply, check, encode, encode_bounded, encode_close, encode_expire, encode_seal,
     is_import, verify,
@@ -149,7 +132,7 @@ pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan};
 pub(crate) use scan::{Start, put_step};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
-    Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Reported,
+    Effects, Envelope, Interpreter, KILLED, MAX_TEXT, Micros, NOT_BUSY, Publication, Reported,
     Retry, ReturnedMessages, ScriptRead, ScriptReport, ScriptWrite, Sha, UNKILLABLE, keeps_script,
     steps_of_turn,
 };
@@ -163,12 +146,14 @@ pub(crate) use sort::sort_as_read;
 pub use sort::{patterns, strays};
 pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;
-pub(crate) use streams::idle::{count_pending, longest_idle};
-pub(crate) use streams::waiting::{Awaited, first_try, later_try};
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
 pub(crate) use tables::DBSIZE;
 pub use transaction::{Collected, may_join, may_join_from_0_8};
-pub(crate) use transaction::{EXEC, Queued, answers_most, answers_too_long, queued_in};
+pub(crate) use transaction::{EXEC, Queued, max_replies, queued_in, replies_too_long};
+use types::comparisons::exceeds_level;
+pub(crate) use types::numbers::{decimal, parse_integer};
+pub(crate) use types::streams::idle::{count_pending, longest_idle};
+pub(crate) use types::streams::waiting::{Awaited, first_try, later_try};
 pub use users::kept_users;
 pub(crate) use uses::{Use, uses};
 

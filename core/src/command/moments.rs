@@ -6,12 +6,12 @@ use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use crate::command::expiry::{End, Unit};
-use crate::command::field_values::Options;
-use crate::command::numbers::parse_integer;
 use crate::command::restore::has_absolute_time;
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::{EXEC, Transaction};
+use crate::command::types::field_values::Options;
+use crate::command::types::numbers::parse_integer;
 use crate::resp::Args;
 
 const SET: CommandId = CommandId::named("set");

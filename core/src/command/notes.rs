@@ -50,10 +50,10 @@ impl Notes {
         self.bytes.is_empty()
     }
 
-    /// Passes the next notes on, at most `most`. Returns how many. If `visit` returns false, it has
+    /// Passes the next notes on, at most `max`. Returns how many. If `visit` returns false, it has
     /// not finished with its note, and gets it again in the next call.
     #[inline]
-    pub(crate) fn drain(&mut self, most: usize, mut visit: impl FnMut(Note<'_>) -> bool) -> usize {
+    pub(crate) fn drain(&mut self, max: usize, mut visit: impl FnMut(Note<'_>) -> bool) -> usize {
         let mut reader = Reader::new(&self.bytes[self.done..]);
         let mut count = 0;
         while let (Ok(&[tag, keyspace]), Ok(name)) = (reader.take(2), reader.short()) {
@@ -61,7 +61,7 @@ impl Notes {
             if tag == ELEMENTS {
                 let all = reader.short().expect("names follow the key");
                 let mut names = Reader::new(&all[self.names_done..]);
-                while count < most
+                while count < max
                     && let Ok(element) = names.short()
                     && visit(Note::Element(key, element))
                 {
@@ -69,16 +69,16 @@ impl Notes {
                     count += 1;
                 }
                 if self.names_done < all.len() {
-                    return most;
+                    return max;
                 }
-            } else if count < most {
+            } else if count < max {
                 let is_done = visit(match tag {
                     KEY => Note::Key(key),
                     CREATION => Note::Creation(key),
                     _ => Note::Flush((tag == FLUSH).then_some(key.keyspace)),
                 });
                 if !is_done {
-                    return most;
+                    return max;
                 }
                 count += 1;
             } else {

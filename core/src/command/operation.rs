@@ -3,7 +3,7 @@
 //! | bytes | operation |
 //! |---|---|
 //! | `1`, keyspace u8, code u32, then each argument as [`put_short`] writes it | a command |
-//! | `2`, most u32 | remove at most `most` keys and fields that have ended |
+//! | `2`, most u32 | remove at most `max` keys and fields that have ended |
 //! | `3`, epoch u64, sealed u8 | [`Store::set_seal`] |
 //! | `4`, epoch u64, keyspaces u16 | [`Store::close`], from level 1 on |
 //! | `5`, then keys with their versions | evict them: see [`evict`] |
@@ -63,7 +63,7 @@ const MEDIAN_OFFSET: u8 = 42;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
-/// The answer to a command whose partition is sealed or gone.
+/// The reply to a command whose partition is sealed or gone.
 pub(crate) const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
 
 /// A buffer for the places of more arguments is freed after use.
@@ -76,7 +76,7 @@ enum Operation<'a> {
     TraceRemovals,
     Retention(u32),
     Audience(Update<'a>),
-    Expire { most: u32 },
+    Expire { max: u32 },
     Seal { epoch: Epoch, sealed: bool },
     Close { epoch: Epoch, keyspaces: KeyspaceSet },
     Evict(&'a [u8]),
@@ -123,18 +123,18 @@ pub fn encode(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, op: &mut Vec<u8>
     }
 }
 
-/// Like [`encode`], for a write that may build `most` bytes, rounded down to a power of two.
+/// Like [`encode`], for a write that may build `max` bytes, rounded down to a power of two.
 #[inline(always)]
 pub fn encode_bounded(
     spec: &Spec,
     keyspace: Keyspace,
     args: &Args<'_>,
-    most: usize,
+    max: usize,
     op: &mut Vec<u8>,
 ) {
     let start = op.len();
     encode(spec, keyspace, args, op);
-    op[start] = BOUNDED_LAST.min(BOUNDED + most.ilog2() as u8);
+    op[start] = BOUNDED_LAST.min(BOUNDED + max.ilog2() as u8);
 }
 
 /// Appends a quota to `op`. The write that it holds for follows, from [`encode_bounded`].
@@ -143,11 +143,11 @@ pub(crate) fn encode_quota(quota: Quota, op: &mut Vec<u8>) {
     put_u64(op, quota.count);
 }
 
-/// Appends the operation of background expiry to `op`. It removes at most `most` keys that end at
+/// Appends the operation of background expiry to `op`. It removes at most `max` keys that end at
 /// or before the stamp of the entry.
-pub fn encode_expire(most: u32, op: &mut Vec<u8>) {
+pub fn encode_expire(max: u32, op: &mut Vec<u8>) {
     put_u8(op, EXPIRE);
-    put_u32(op, most);
+    put_u32(op, max);
 }
 
 /// Appends the operation that seals a store, or ends the seal, to `op`.
@@ -304,8 +304,8 @@ pub(crate) fn writes_users(op: &[u8]) -> bool {
 /// Whether an operation has a command that changes an index or an alias.
 pub(crate) fn changes_indexes(op: &[u8]) -> bool {
     let mut changes = command_of(op).is_some_and(|command| command.spec.changes_indexes());
-    if let Ok(Step::Finish(_, piece)) = Step::take(op) {
-        each_command(piece.calls(), |command| changes |= command.spec.changes_indexes());
+    if let Ok(Step::Finish(_, write_set)) = Step::take(op) {
+        each_command(write_set.calls(), |command| changes |= command.spec.changes_indexes());
     }
     changes
 }
@@ -424,7 +424,7 @@ fn apply_to(
     if spec.may_return_values(args) {
         before_return(&write, store);
     }
-    let budget = &Budget::of_write(spec, command.budget, command.room(store));
+    let budget = &Budget::of_write(spec, command.budget, command.headroom(store));
     let before = applying.visited.get();
     let affords = applying.afford(items_in(args, op));
     let long = affords.is_err() && names_its_keys(spec, args);
@@ -450,11 +450,11 @@ fn apply_to(
     Ok(Applied::Whole(0))
 }
 
-/// Removes at most `most` keys and fields that have ended. An entry may have many such operations,
+/// Removes at most `max` keys and fields that have ended. An entry may have many such operations,
 /// so each one that finds work waits for a turn with time left.
-fn expire(most: u32, applying: Applying<'_>, store: &mut Store, reply: &mut Reply<'_>) -> Applied {
+fn expire(max: u32, applying: Applying<'_>, store: &mut Store, reply: &mut Reply<'_>) -> Applied {
     let Applying { now, version, steps, visited, .. } = applying;
-    // A piece runs at the time of its locks, and may need keys that have expired since.
+    // A write set runs at the time of its locks, and may need keys that have expired since.
     let has_work =
         |store: &Store| !store.has_locks() && store.next_deadline().is_some_and(|at| at <= now);
     let mut removed = 0;
@@ -462,9 +462,9 @@ fn expire(most: u32, applying: Applying<'_>, store: &mut Store, reply: &mut Repl
         if visited.get() >= steps.max(1) {
             return Applied::Later;
         }
-        removed = store.expire(now, most, version);
+        removed = store.expire(now, max, version);
         // The count leaves out fields.
-        let items = if has_work(store) { most } else { removed };
+        let items = if has_work(store) { max } else { removed };
         visited.update(|before| before + items as usize);
     }
     reply.integer(removed.into());
@@ -483,7 +483,7 @@ impl<'a> Operation<'a> {
         match self {
             Self::Command(_) => unreachable!("it is of a client"),
             Self::Evict(keys) => return evict::apply(keys, applying, store).map(Applied::Evicted),
-            Self::Expire { most } => return Ok(expire(most, applying, store, reply)),
+            Self::Expire { max } => return Ok(expire(max, applying, store, reply)),
             Self::Across(op) => return Ok(Step::take(op)?.apply(applying, store, reply)),
             Self::Offset(offset) => store.set_offset(offset, version),
             Self::TraceRemovals => store.begin_tracing_removals(version),
@@ -508,9 +508,9 @@ impl<'a> Operation<'a> {
         let mut reader = Reader::new(bytes);
         match reader.u8()? {
             EXPIRE => {
-                let most = reader.u32()?;
+                let max = reader.u32()?;
                 reader.end()?;
-                Ok(Self::Expire { most })
+                Ok(Self::Expire { max })
             }
             kind @ (OFFSET | MEDIAN_OFFSET) => {
                 let offset = Offset::take(Reader::new(reader.rest()))?;
@@ -571,11 +571,11 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// See [`Quota::room`].
+    /// See [`Quota::headroom`].
     #[inline(always)]
-    pub(super) fn room(&self, store: &Store) -> Grant {
+    pub(super) fn headroom(&self, store: &Store) -> Grant {
         let Some(quota) = self.quota else { return Grant::ADMITTED };
-        quota.room(self.bytes.len(), store)
+        quota.headroom(self.bytes.len(), store)
     }
 
     /// The arguments, the first of them empty.

@@ -39,7 +39,7 @@ impl Quota {
     }
 
     /// What it leaves for an operation of this length.
-    pub(super) fn room(self, length: usize, store: &Store) -> Grant {
+    pub(super) fn headroom(self, length: usize, store: &Store) -> Grant {
         let counted = self.count.saturating_sub(Built::of(store).total).min(1 << 30) as usize;
         let bytes = if self.count == 0 { 0 } else { counted + length + UNCOUNTED };
         Grant { bytes, counted, covers_all: self.covers_all }

@@ -14,7 +14,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{
-    EXEC, MALFORMED, Queued, Transaction, answers_most, answers_too_long, chance_at,
+    EXEC, MALFORMED, Queued, Transaction, max_replies, replies_too_long, seed_at,
 };
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
@@ -66,7 +66,7 @@ fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
     }
     let start = reply.bytes_len();
     let done = transaction.each(reply, |command, place, reply| {
-        let reading = Reading { chance: chance_at(reading.chance, place), steps, ..reading };
+        let reading = Reading { seed: seed_at(reading.seed, place), steps, ..reading };
         let store = command.source(store);
         if command.undeclared_items(store) > steps {
             return Err(Stop::Long);
@@ -77,15 +77,15 @@ fn exec_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<
 }
 
 impl Queued<'_> {
-    /// Whether it runs in a transaction that has `answered` with this many bytes. A read gets an
+    /// Whether it runs in a transaction that has `replied` with this many bytes. A read gets an
     /// error instead if they are too many, and is left out if nobody gets its reply.
     #[inline]
-    pub(crate) fn runs_after(&self, answered: usize, reply: &mut Reply<'_>) -> bool {
+    pub(crate) fn runs_after(&self, replied: usize, reply: &mut Reply<'_>) -> bool {
         let reads = matches!(self.spec.run, Run::Read(_));
-        let most = answers_most(reply.most());
-        if reads && (reply.is_spent() || answered > most) {
+        let max = max_replies(reply.max());
+        if reads && (reply.is_spent() || replied > max) {
             reply.spend();
-            answers_too_long(most, reply);
+            replies_too_long(max, reply);
             return false;
         }
         !(reads && reply.is_nowhere())

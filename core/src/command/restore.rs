@@ -10,17 +10,17 @@ use crate::command::budget::ELEMENT_BYTES;
 use crate::command::dump::Skew;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::keys::generic;
-use crate::command::numbers::integer;
 use crate::command::operation::items_for;
 use crate::command::run::{Apply, Done, Keys, Run, Stop};
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{DENYOOM, WRITE};
 use crate::command::spec::{Argument, KEY, REPLACE, Spec};
-use crate::command::stream_payload::StreamFilling;
 use crate::command::table::{CommandId, code_of};
 use crate::command::texts;
+use crate::command::types::numbers::integer;
+use crate::command::types::stream_payload::StreamFilling;
 use crate::command::types::{Decode, ModuleType};
-use crate::rdb::{self, HashField, Payload, Piece, Sink, Source};
+use crate::rdb::{self, Chunk, HashField, Payload, Sink, Source};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
 use crate::store::{
@@ -93,7 +93,7 @@ const WRONG_FOOTER: &str = "ERR DUMP payload version or checksum are wrong";
 const BAD_DATA: &str = "ERR Bad data format";
 
 /// The longest string.
-const STRING_MOST: usize = 512 << 20;
+const MAX_STRING: usize = 512 << 20;
 /// Expanding and checking this many compressed bytes takes as long as a visit of one item.
 const EXPANDED_PER_ITEM: usize = 128;
 /// The same for decoding the string of a module, in which two bytes may be a float to print.
@@ -245,7 +245,7 @@ impl Restored {
             survey.claim(string.len() / EXPANDED_PER_ITEM, 0)?;
             (row.normalize)(&string, &mut text)?;
         }
-        if text.len() > row.most_bytes {
+        if text.len() > row.max_bytes {
             return Err(Refused(Stop::Error(TOO_LONG_FOR_TYPE)));
         }
         survey.claim(0, text.len().saturating_sub(string.len()))?;
@@ -294,27 +294,27 @@ impl Survey<'_, '_> {
 impl Sink for Survey<'_, '_> {
     type Error = Refused;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Refused> {
-        self.kind = Some(match piece {
-            Piece::String(string) if string.len() > STRING_MOST => {
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Refused> {
+        self.kind = Some(match chunk {
+            Chunk::String(string) if string.len() > MAX_STRING => {
                 return Err(Refused(texts::TOO_LONG.into()));
             }
-            Piece::String(_) => Type::String,
-            Piece::Element(_) => Type::List,
-            Piece::Member(_) => Type::Set,
-            Piece::Scored(..) => Type::SortedSet,
-            Piece::Field(_) => Type::Hash,
-            Piece::Entry(_, fields) => {
+            Chunk::String(_) => Type::String,
+            Chunk::Element(_) => Type::List,
+            Chunk::Member(_) => Type::Set,
+            Chunk::Scored(..) => Type::SortedSet,
+            Chunk::Field(_) => Type::Hash,
+            Chunk::Entry(_, fields) => {
                 // A payload has the names once for many entries. The store may repeat them.
                 let names = fields.pairs().map(|[name, _]| name.len() + ELEMENT_BYTES).sum();
                 self.claim(items_for(names), names)?;
                 Type::Stream
             }
-            Piece::Stream(_)
-            | Piece::ConsumerGroup(_)
-            | Piece::Consumer(_)
-            | Piece::Pending(_)
-            | Piece::Released(_) => Type::Stream,
+            Chunk::Stream(_)
+            | Chunk::ConsumerGroup(_)
+            | Chunk::Consumer(_)
+            | Chunk::Pending(_)
+            | Chunk::Released(_) => Type::Stream,
         });
         self.claim(1, ELEMENT_BYTES)
     }
@@ -330,8 +330,8 @@ struct Copied(Vec<u8>);
 impl Sink for Copied {
     type Error = Malformed;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
-        let Piece::String(string) = piece else { unreachable!("the first reading found a string") };
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Malformed> {
+        let Chunk::String(string) = chunk else { unreachable!("the first reading found a string") };
         self.0.extend_from_slice(string);
         Ok(())
     }
@@ -348,19 +348,19 @@ struct Filling<'e, 'c> {
 impl Sink for Filling<'_, '_> {
     type Error = Malformed;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Malformed> {
         let before = self.new.items().len();
         let item = &mut self.item;
         item.clear();
-        match piece {
-            Piece::Element(element) => self.new.push(element),
-            Piece::Member(member) => self.new.put(member),
-            Piece::Scored(member, score) => {
+        match chunk {
+            Chunk::Element(element) => self.new.push(element),
+            Chunk::Member(member) => self.new.put(member),
+            Chunk::Scored(member, score) => {
                 item.extend_from_slice(&Score::new(score).0.to_be_bytes());
                 item.extend_from_slice(member);
                 self.new.put(item);
             }
-            Piece::Field(HashField { name, value, expires_at }) => {
+            Chunk::Field(HashField { name, value, expires_at }) => {
                 let expires_at = expires_at.map(|at| self.skew.log_time(at));
                 let field = Field { name, value, expires_at };
                 if field.has_ended(self.now) {

@@ -43,7 +43,7 @@ const fn read(name: &'static str, run: Run, summary: &'static str) -> Spec {
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
-    Spec::new("client|ack", 3, Run::Answer(ack), NOSCRIPT | NO_MULTI)
+    Spec::new("client|ack", 3, Run::Reply(ack), NOSCRIPT | NO_MULTI)
         .categories(CONNECTION)
         .docs("connection", "0.1.0", "Sets when the writes of the connection are answered.", "O(1)")
         .arguments(&[Argument::one_of(
@@ -73,7 +73,7 @@ pub(super) const ROWS: &[Spec] = &[
     help("ring|help", "cluster", "0.1.0"),
     write("ring|import", 4, Run::Write(import), "An internal command that fills a new partition.")
         .arguments(&[Argument::string("import"), Argument::string("records")]),
-    read("ring|nodes", Run::Answer(nodes), "Lists the members of the cluster."),
+    read("ring|nodes", Run::Reply(nodes), "Lists the members of the cluster."),
     write(
         "ring|remove",
         3,
@@ -84,7 +84,7 @@ pub(super) const ROWS: &[Spec] = &[
     write("ring|set", 4, Run::Write(set), "Changes a setting of the cluster.")
         .level(Level::EVENTUAL)
         .arguments(&[Argument::string("name"), Argument::string("value")]),
-    read("ring|status", Run::Answer(status), "Shows the settings and moves of the cluster."),
+    read("ring|status", Run::Reply(status), "Shows the settings and moves of the cluster."),
     write(
         "ring|undrain",
         3,
@@ -93,7 +93,7 @@ pub(super) const ROWS: &[Spec] = &[
     )
     .arguments(NODE),
     // The engine holds it until the level has risen. Its row has the level that knows its name.
-    Spec::new("ring|upgrade", 2, Run::Answer(|_, _, reply| reply.ok()), OPERATOR | NO_MULTI)
+    Spec::new("ring|upgrade", 2, Run::Reply(|_, _, reply| reply.ok()), OPERATOR | NO_MULTI)
         .level(Level::RELEASE_0_3)
         .docs(
             "cluster",
@@ -250,7 +250,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 /// RING NODES.
 fn nodes(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let Some((ring, silent)) = &caller.facts.ring else { return reply.error(NO_RING) };
-    let mut replicas = alloc::vec![0; NodeId::MOST.0 as usize + 1];
+    let mut replicas = alloc::vec![0; NodeId::MAX.0 as usize + 1];
     for node in ring.rows().skip(1).flat_map(|(_, row)| row.nodes()) {
         replicas[node.0 as usize] += 1;
     }

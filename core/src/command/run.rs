@@ -8,7 +8,7 @@ use crate::command::edition::Edition;
 use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
-use crate::command::transaction::{Queued, chance_at};
+use crate::command::transaction::{Queued, seed_at};
 use crate::command::types::json::Fault;
 use crate::effort::{self, Task};
 use crate::ids::{Key, Keyspace};
@@ -29,8 +29,8 @@ pub enum Run {
     /// No function: the engine or the replica answers, with facts that no function gets.
     Engine,
     /// Answers from the connection and facts about the node.
-    Answer(fn(&Args<'_>, &mut Caller<'_, '_>, &mut Reply<'_>)),
-    /// Like [`Run::Answer`], and the session has more to do.
+    Reply(fn(&Args<'_>, &mut Caller<'_, '_>, &mut Reply<'_>)),
+    /// Like [`Run::Reply`], and the session has more to do.
     Session(fn(&Args<'_>, &mut Caller<'_, '_>, &mut Reply<'_>) -> Effect),
     /// Reads keys of one partition.
     Read(for<'a> fn(&Args<'a>, &View<'_>, &mut Reply<'_>) -> Done<'a>),
@@ -107,9 +107,9 @@ impl Refusal<'_> {
                 let text = b"ERR at least 1 input key is needed for '";
                 reply.error_bytes(&[text, name, b"' command"]);
             }
-            Stop::OverBudget(most) => reply.error_format(format_args!(
+            Stop::OverBudget(max) => reply.error_format(format_args!(
                 "ERR the write would store or return more than {}; nothing was changed",
-                Size(most)
+                Size(max)
             )),
             Stop::Document(fault) => fault.put(reply),
             Stop::Checked | Stop::Overdue | Stop::Long => unreachable!("this is no refusal"),
@@ -134,7 +134,7 @@ impl Applying<'_> {
     /// The circumstances of the read at a place of its transaction.
     pub(super) fn reading<'f>(&self, place: usize, found: &'f Cell<Found>) -> Reading<'f> {
         let Self { now, version, steps, .. } = *self;
-        Reading { log: now, clock: now, chance: chance_at(version.0, place), found, steps }
+        Reading { log: now, clock: now, seed: seed_at(version.0, place), found, steps }
     }
 
     /// See [`Keys::afford`].
@@ -170,10 +170,10 @@ impl<'s> Apply<'s> {
     /// Like [`Keys::afford`], for arguments that take long to read. The leader's first run has no
     /// time for those, and leaves their errors to the second.
     pub(super) fn afford_arguments(&self, items: usize) -> Result<(), Stop<'static>> {
-        const CHECKED_MOST: usize = 16;
+        const MAX_CHECKED: usize = 16;
         match &self.0 {
             Some(keys) => keys.afford(items),
-            None if items > CHECKED_MOST => Err(Stop::Checked),
+            None if items > MAX_CHECKED => Err(Stop::Checked),
             None => Ok(()),
         }
     }
@@ -275,8 +275,8 @@ impl Keys<'_> {
     }
 
     /// A random number for this write, the same on every replica.
-    pub(super) fn chance(&self) -> u64 {
-        self.store.chance(self.applying.version)
+    pub(super) fn seed(&self) -> u64 {
+        self.store.seed(self.applying.version)
     }
 
     /// The collection of a key that has not ended.
@@ -363,7 +363,7 @@ pub struct Reading<'a> {
     /// the two is overdue.
     pub clock: WallTime,
     /// A random number, if the row of the command [asks for one](Spec::is_random).
-    pub chance: u64,
+    pub seed: u64,
     /// Counts the keys that are looked up.
     pub found: &'a Cell<Found>,
     /// The most items that the read may visit here.

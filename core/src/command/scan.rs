@@ -6,13 +6,13 @@ use crate::command::cursor::{Cursor, is_short};
 use crate::command::edition::Edition;
 use crate::command::glob;
 use crate::command::keys::{WALK, generic};
-use crate::command::numbers::integer;
 use crate::command::run::{Done, Outcome, Reading, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{Argument, KEY, Spec};
 use crate::command::texts;
+use crate::command::types::numbers::integer;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
 use crate::store::{Content, Field, Grain, Store, Type, Value};
@@ -392,8 +392,8 @@ fn keys<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
 fn randomkey<'a>(_: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let View { store, keyspace, reading, .. } = *view;
     let name = match view.edition {
-        Edition::Earlier => store.random(keyspace, reading.chance, reading.log),
-        Edition::Current => store.draw(keyspace, reading.chance, reading.log),
+        Edition::Earlier => store.random(keyspace, reading.seed, reading.log),
+        Edition::Current => store.draw(keyspace, reading.seed, reading.log),
     };
     match name {
         None => reply.null(),

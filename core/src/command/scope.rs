@@ -1,4 +1,4 @@
-//! How a command is spread over the partitions, and how the answers of its parts become one.
+//! How a command is spread over the partitions, and how the replies of its parts become one.
 
 use crate::command::channels::ChannelKind;
 
@@ -11,9 +11,9 @@ pub enum Scope {
     Read,
     /// Writes keys of one partition. Keys of several partitions are an error (CROSSSLOT).
     Write,
-    /// Reads keys of several partitions: each answers its part, and the answers are merged.
+    /// Reads keys of several partitions: each answers its part, and the replies are merged.
     SplitRead(Merge),
-    /// Writes keys of several partitions, atomically within each: the answers are merged.
+    /// Writes keys of several partitions, atomically within each: the replies are merged.
     SplitWrite(Merge),
     /// Reads all partitions (DBSIZE, KEYS).
     EveryRead(Merge),
@@ -23,7 +23,7 @@ pub enum Scope {
     Scan,
     /// CHANGES: the partition that the first argument names.
     Changes,
-    /// RANDOMKEY: all partitions; the odds of each answer follow the number of keys behind it.
+    /// RANDOMKEY: all partitions; the odds of each reply follow the number of keys behind it.
     RandomKey,
     /// SUBSCRIBE and its relatives: the partitions of the channels, or all for a pattern.
     Subscribe(ChannelKind),
@@ -43,7 +43,7 @@ pub enum Scope {
     WriteRing,
 }
 
-/// How the answers of several partitions or engines become one answer.
+/// How the replies of several partitions or engines become one reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Merge {
     /// Integers are added.
@@ -54,7 +54,7 @@ pub enum Merge {
     Concat,
     /// OK, if every part says OK.
     AllOk,
-    /// The first answer that is not null (RANDOMKEY).
+    /// The first reply that is not null (RANDOMKEY).
     FirstFound,
     /// Lines of text are sorted by the first number in each (CLIENT LIST).
     Lines,
@@ -64,7 +64,7 @@ pub enum Merge {
     Info,
     /// Pairs of a name and an integer: the integers of each name are added (PUBSUB NUMSUB).
     Counts,
-    /// The first answer, once the others are there. An error closes the client (SUBSCRIBE).
+    /// The first reply, once the others are there. An error closes the client (SUBSCRIBE).
     First,
     /// The buckets of each command are added (LATENCY HISTOGRAM).
     Histograms,
@@ -77,7 +77,7 @@ pub enum Merge {
     /// Each part has the number of clients that it has reached, and then the nodes that it has
     /// missed (CLIENT KILL and UNBLOCK on all nodes).
     Reached {
-        /// Whether the answer is OK instead of a count.
+        /// Whether the reply is OK instead of a count.
         by_address: bool,
     },
     /// Each partition answers DBSIZE and then RANDOMKEY. This random number picks one of the keys,

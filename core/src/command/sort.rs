@@ -7,7 +7,6 @@ use core::ops::Range;
 use crate::command::budget::ELEMENT_BYTES;
 use crate::command::edition::Edition;
 use crate::command::eventual::{Merging, Reason};
-use crate::command::numbers::{integer, parse_float};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::spec::access::{ACCESS, OW, RO, UPDATE};
 use crate::command::spec::category::{DANGEROUS, LIST, SET, SORTEDSET};
@@ -15,6 +14,7 @@ use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::table::CommandId;
 use crate::command::texts;
+use crate::command::types::numbers::{integer, parse_float};
 use crate::ids::PartitionId;
 use crate::placement::{Partitioning, tag_of};
 use crate::resp::{Args, Reply};
@@ -195,7 +195,7 @@ impl<'a> Options<'a> {
                 break;
             }
             match value.inspect_err(|_| reply.truncate(start))? {
-                Some(text) => reply.bulk_pieces(text.len(), text.pieces()),
+                Some(text) => reply.bulk_chunks(text.len(), text.chunks()),
                 None => reply.null(),
             }
         }
@@ -337,15 +337,15 @@ fn form<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p [u
 }
 
 /// The other keys that the patterns of SORT name for the elements of its `source`. `None` if
-/// they take more than `most` bytes.
+/// they take more than `max` bytes.
 pub(super) fn formed_keys(
     (spec, args): (&Spec, &Args<'_>),
     source: Option<Value<'_>>,
-    mut most: usize,
+    mut max: usize,
 ) -> Option<BTreeSet<Vec<u8>>> {
     let mut names = BTreeSet::new();
     for name in formed_names(spec, args, || source) {
-        most = most.checked_sub(name.len() + ELEMENT_BYTES)?;
+        max = max.checked_sub(name.len() + ELEMENT_BYTES)?;
         names.insert(name);
     }
     names.remove(args.at(1));

@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::budget::Budget;
-use crate::command::numbers::decimal;
 use crate::command::operation::check;
 use crate::command::quota::Grant;
 use crate::command::run::{Applying, Found, Outcome, Reading, read};
@@ -20,6 +19,7 @@ use crate::command::sort::{formed_keys, patterns};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::Queued;
+use crate::command::types::numbers::decimal;
 use crate::config::EngineConfig;
 use crate::ids::{Key, Keyspace};
 use crate::placement::Partitioning;
@@ -71,7 +71,7 @@ pub(crate) struct Spanning {
     dumps: Vec<u8>,
     copies: Store,
     /// The bound of its copies, and of its reply.
-    most: usize,
+    max: usize,
 }
 
 impl Spanning {
@@ -88,7 +88,7 @@ impl Spanning {
             wanted: BTreeSet::new(),
             dumps: Vec::new(),
             copies: Store::with_layout(config.secret, limits.packed_bytes, limits.page_bytes),
-            most: limits.result_bytes,
+            max: limits.result_bytes,
         }
     }
 
@@ -123,8 +123,8 @@ impl Spanning {
         let mut bytes = Vec::new();
         let args = buffer.decode(&self.args).expect("it was encoded here");
         let found = &Cell::new(Found::default());
-        let reading = Reading { log: NEVER_LATE, clock: NEVER_LATE, chance: 0, found, steps };
-        let reply = &mut Reply::new(&mut bytes, self.proto).within(self.most);
+        let reading = Reading { log: NEVER_LATE, clock: NEVER_LATE, seed: 0, found, steps };
+        let reply = &mut Reply::new(&mut bytes, self.proto).within(self.max);
         let outcome = read(self.spec, self.keyspace, &args, reading, &self.copies, reply);
         (outcome == Outcome::Done).then_some(bytes)
     }
@@ -139,7 +139,7 @@ impl Spanning {
                 return Stage::Reply(error);
             }
             let source = self.copies.get(Key { keyspace: self.keyspace, name: args.at(1) });
-            let Some(formed) = formed_keys((self.spec, args), source, self.most) else {
+            let Some(formed) = formed_keys((self.spec, args), source, self.max) else {
                 return Stage::Reply(Self::too_large());
             };
             self.wanted = formed;
@@ -152,7 +152,7 @@ impl Spanning {
     /// Makes copies of the dumps. `Err` is the error to reply with.
     fn load(&mut self) -> Result<(), Vec<u8>> {
         let dumps = core::mem::take(&mut self.dumps);
-        let budget = Budget::new(self.most, Grant::of_node(self.most));
+        let budget = Budget::new(self.max, Grant::of_node(self.max));
         let mut buffer = ArgsBuffer::default();
         let mut bytes = Vec::new();
         for (name, dump) in core::mem::take(&mut self.wanted).iter().zip(each_reply(&dumps)) {
@@ -163,12 +163,12 @@ impl Spanning {
             let steps = usize::MAX;
             let visited = &Cell::new(0);
             let applying = Applying { now: NEVER_LATE, version, steps, visited };
-            let mut answer = Vec::new();
-            let reply = &mut Reply::new(&mut answer, self.proto);
+            let mut response = Vec::new();
+            let reply = &mut Reply::new(&mut response, self.proto);
             let done = restore.run(0, &mut self.copies, applying, &budget, None, reply);
             assert!(done.is_ok(), "it has no limit of steps");
-            if answer.starts_with(b"-") {
-                return Err(answer);
+            if response.starts_with(b"-") {
+                return Err(response);
             }
         }
         Ok(())

@@ -41,7 +41,7 @@ pub struct Spec {
     /// Whether it is a write that may visit much of a value and leave it there. So it can cost far
     /// more than its arguments, each time that it is repeated.
     pub(crate) rereads: bool,
-    /// Whether it is a read that chooses at random, and so needs [`super::Reading::chance`].
+    /// Whether it is a read that chooses at random, and so needs [`super::Reading::seed`].
     pub is_random: bool,
     /// Bits of [`flag`].
     pub flags: u32,
@@ -53,7 +53,7 @@ pub struct Spec {
     pub event: &'static str,
     /// Hints for clients and proxies.
     pub tips: &'static [&'static str],
-    /// The answer of `COMMAND DOCS`.
+    /// The reply of `COMMAND DOCS`.
     pub docs: Docs,
     /// Its position in the table. The table sets this and the fields below.
     pub id: CommandId,
@@ -72,7 +72,7 @@ impl Spec {
         let scope = match run {
             Run::Read(_) => Scope::Read,
             Run::Write(_) => Scope::Write,
-            Run::Container | Run::Engine | Run::Answer(_) | Run::Session(_) => Scope::Connection,
+            Run::Container | Run::Engine | Run::Reply(_) | Run::Session(_) => Scope::Connection,
         };
         let docs = Docs {
             group: "",
@@ -197,8 +197,8 @@ impl Spec {
     }
 
     /// Whether the command does nothing but answer.
-    pub(crate) fn only_answers(&self) -> bool {
-        matches!(self.run, Run::Read(_) | Run::Answer(_)) && !self.has(flag::PUBSUB)
+    pub(crate) fn only_replies(&self) -> bool {
+        matches!(self.run, Run::Read(_) | Run::Reply(_)) && !self.has(flag::PUBSUB)
     }
 
     /// Whether all bits of `flag` are set.
@@ -246,7 +246,7 @@ pub(super) const KEY: Argument = Argument::key("key", 0);
 /// The arguments of a command that takes only a key.
 pub(super) const ONLY_KEY: &[Argument] = &[KEY];
 
-/// The answer of `COMMAND DOCS` for a command.
+/// The reply of `COMMAND DOCS` for a command.
 #[derive(Clone, Copy, Debug)]
 pub struct Docs {
     /// The group of commands it belongs to.

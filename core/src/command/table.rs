@@ -10,14 +10,17 @@ use crate::command::connection::{
 use crate::command::edition::{Edition, Revision};
 use crate::command::run::Run;
 use crate::command::scripts;
-use crate::command::sorted_sets::{combine, geo, members, pop, range};
 use crate::command::spec::Spec;
-use crate::command::streams;
 use crate::command::types::json;
-use crate::command::{bitmaps, comparisons, field_values, hyperloglog};
+use crate::command::types::sorted_sets::{combine, geo, members, pop, range};
+use crate::command::types::streams;
+use crate::command::types::{bitmaps, comparisons, field_values, hyperloglog};
+use crate::command::types::{
+    field_expiry, hashes, lists, numbers, set_operations, sets, strings, substrings,
+};
 use crate::command::{
-    blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
-    scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
+    blocking, changes, channels, expiry, inspect, keys, ring, scan, shared_settings, sort,
+    transaction, users,
 };
 use crate::command::{dump, key_range, keyspaces, restore, search};
 use crate::resp::{Args, Reply};
@@ -105,7 +108,7 @@ impl CommandId {
     };
 
     /// An upper bound of [`CommandId::COUNT`], for types.
-    pub(super) const MOST: usize = 1024;
+    pub(super) const MAX: usize = 1024;
 
     pub(super) const FIRST: Self = Self(0);
 
@@ -176,7 +179,7 @@ static TABLE: [Spec; CommandId::COUNT] = {
         }
         at += 1;
     }
-    assert!(table.len() <= CommandId::MOST, "arrays of types have room for all commands");
+    assert!(table.len() <= CommandId::MAX, "arrays of types have room for all commands");
     table
 };
 
@@ -496,9 +499,9 @@ impl Unresolved {
     }
 }
 
-/// The first `most` bytes.
-fn clip(bytes: &[u8], most: usize) -> &[u8] {
-    &bytes[..bytes.len().min(most)]
+/// The first `max` bytes.
+fn clip(bytes: &[u8], max: usize) -> &[u8] {
+    &bytes[..bytes.len().min(max)]
 }
 
 fn unknown(args: &Args<'_>, reply: &mut Reply<'_>) {

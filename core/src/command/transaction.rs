@@ -16,7 +16,6 @@ use core::cell::Cell;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u32};
 use crate::command::budget::Budget;
-use crate::command::comparisons::{SET_WITHOUT_COMPARISONS, is_comparing_set};
 use crate::command::cost::Growth;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::guard::Guard;
@@ -34,8 +33,9 @@ use crate::command::spec::flag::{
     ALLOW_BUSY, FAST, LOADING, NOSCRIPT, PUBSUB, SKIP_SLOWLOG, STALE,
 };
 use crate::command::spec::{KEY, KeySpec, Spec};
-use crate::command::streams::read::claims_idle;
 use crate::command::table::{CommandId, resolve};
+use crate::command::types::comparisons::{SET_WITHOUT_COMPARISONS, is_comparing_set};
+use crate::command::types::streams::read::claims_idle;
 use crate::command::watch::{Watched, watch};
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply, Size};
@@ -43,9 +43,9 @@ use crate::ring::Level;
 use crate::store::{Content, Store};
 use crate::time::WallTime;
 
-/// Bytes of the answers after which a transaction reads nothing more. Each replica keeps them until
+/// Bytes of the replies after which a transaction reads nothing more. Each replica keeps them until
 /// the client has them.
-const MOST_ANSWERED: usize = 64 << 20;
+const MAX_REPLIED: usize = 64 << 20;
 
 pub(crate) const EXEC: CommandId = CommandId::named("exec");
 
@@ -146,7 +146,7 @@ impl Collected {
         self.commands as usize
     }
 
-    /// Adds a watched key. Both arguments come from the answer of WATCH.
+    /// Adds a watched key. Both arguments come from the reply of WATCH.
     pub fn watch(&mut self, state: &[u8], name: &[u8]) {
         assert_eq!(self.commands, 0, "WATCH comes before MULTI");
         self.watched += 1;
@@ -190,7 +190,7 @@ impl Collected {
     /// and below the level of release 0.5, a rollback gives watched keys new versions.
     pub(crate) fn may_be_undone(&self) -> bool {
         let mut may = self.watched == 0;
-        self.each(|spec, _, _| may &= spec.only_answers() || !spec.keys.is_empty());
+        self.each(|spec, _, _| may &= spec.only_replies() || !spec.keys.is_empty());
         may
     }
 
@@ -251,7 +251,7 @@ impl Collected {
         let mut detail = Vec::new();
         guard.inspect(|guard| guard.put(&mut detail));
         let mut bytes = self.finish_with(&detail);
-        if spec.only_answers() {
+        if spec.only_replies() {
             let mut name = Vec::new();
             put_bytes(&mut name, reading_transaction::NAME);
             bytes.splice(4..WATCHED_AT - 4, name);
@@ -374,7 +374,7 @@ impl<'a> Transaction<'a> {
 
     /// Whether all its commands are reads that end within one look at the store.
     pub(super) fn only_reads(&self) -> bool {
-        self.commands.iter().all(|it| it.spec.only_answers() && !it.spec.runs_script())
+        self.commands.iter().all(|it| it.spec.only_replies() && !it.spec.runs_script())
     }
 
     /// Whether its commands name all keys that they need.
@@ -448,16 +448,16 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// Bytes of the answers of a transaction, where one answer may have `result_bytes`.
-pub(crate) fn answers_most(result_bytes: usize) -> usize {
-    MOST_ANSWERED.min(result_bytes)
+/// Bytes of the replies of a transaction, where one reply may have `result_bytes`.
+pub(crate) fn max_replies(result_bytes: usize) -> usize {
+    MAX_REPLIED.min(result_bytes)
 }
 
-/// Replies to a command of a transaction whose answers have more than `most` bytes.
-pub(crate) fn answers_too_long(most: usize, reply: &mut Reply<'_>) {
+/// Replies to a command of a transaction whose replies have more than `max` bytes.
+pub(crate) fn replies_too_long(max: usize, reply: &mut Reply<'_>) {
     reply.error_format(format_args!(
         "ERR the answers of a transaction have at most {}: read less at once",
-        Size(most)
+        Size(max)
     ));
 }
 
@@ -521,9 +521,9 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     // The cost of a path does not show before it is followed.
     let may_take_long = args.len() + transaction.items(store) > applying.steps
         || transaction.commands.iter().any(|it| it.spec.is_of_documents());
-    let may_lack_room =
+    let may_lack_headroom =
         budget.has_quota() && transaction.commands.iter().any(|it| it.spec.builds());
-    let keys = if may_take_long || may_lack_room { transaction.keys() } else { None };
+    let keys = if may_take_long || may_lack_headroom { transaction.keys() } else { None };
     let Some(keys) = keys else {
         return transaction.run(store, Applying { steps: usize::MAX, ..applying }, budget, reply);
     };
@@ -568,7 +568,7 @@ impl Queued<'_> {
         }
     }
 
-    /// Carries out the command. An error takes the place of its answer.
+    /// Carries out the command. An error takes the place of its reply.
     pub(crate) fn run(
         &self,
         place: usize,
@@ -589,12 +589,12 @@ impl Queued<'_> {
             return Ok(());
         }
         let found = &Cell::new(Found::default());
-        // All replicas must give the same answer, so no clock can tell the skew.
+        // All replicas must give the same reply, so no clock can tell the skew.
         self.read(store, (applying.reading(place, found), store.skew()), reply).into_done()
     }
 }
 
 /// The random number of the read at a place of its transaction.
-pub(super) fn chance_at(seed: u64, place: usize) -> u64 {
+pub(super) fn seed_at(seed: u64, place: usize) -> u64 {
     xxhash_rust::xxh3::xxh3_64([seed, place as u64].map(u64::to_le_bytes).as_flattened())
 }

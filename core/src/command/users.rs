@@ -7,8 +7,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::access::{
-    DEFAULT, MOST_BYTES, MOST_USERS, Passwords, Permissions, User, acl_line, is_name,
-    join_selectors, level_of_rules,
+    DEFAULT, MAX_BYTES, MAX_USERS, Passwords, Permissions, User, acl_line, is_name, join_selectors,
+    level_of_rules,
 };
 use crate::command::edition::Edition;
 use crate::command::run::{Apply, Done, Run, Stop, View};
@@ -103,7 +103,7 @@ fn setuser<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
         return Err("ERR Error in ACL SETUSER: Unknown command or category name in ACL".into());
     }
     let stored = keys.get(name).map(rules_of);
-    if stored.is_none() && keys.store.len(Keyspace::USERS) >= MOST_USERS {
+    if stored.is_none() && keys.store.len(Keyspace::USERS) >= MAX_USERS {
         return Err(TOO_MANY.into());
     }
     let mut user = match stored {
@@ -120,7 +120,7 @@ fn setuser<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
         }
     }
     let text = user.text();
-    if text.len() > MOST_BYTES {
+    if text.len() > MAX_BYTES {
         return Err(TOO_LONG.into());
     }
     if User::parse(&text).as_ref() != Ok(&user) {

@@ -9,16 +9,16 @@ use alloc::vec::Vec;
 
 use crate::command::access_hash;
 use crate::ids::Key;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::time::{Instant, Span};
 
 /// Cells of a bucket: one cache line.
 const WAYS: usize = 8;
 /// The least number of buckets is 2 to this power. A cell keeps the next 24 bits of its hash.
-const LEAST_BITS: u32 = 4;
+const MIN_BITS: u32 = 4;
 const TAG_BITS: u32 = 24;
 /// Enough bits of the tag must be left to tell the keys of a bucket apart.
-const MOST_BUCKETS: usize = 1 << (LEAST_BITS + TAG_BITS - 6);
+const MAX_BUCKETS: usize = 1 << (MIN_BITS + TAG_BITS - 6);
 /// The resolution of times. They wrap around after 497 days.
 const TICK: Span = Span::millis(10);
 
@@ -60,7 +60,7 @@ pub(crate) struct Heat {
 
 impl Accesses {
     pub(crate) fn new(secret: u64, now: Instant) -> Self {
-        let buckets = vec![[Cell::default(); WAYS]; 1 << LEAST_BITS];
+        let buckets = vec![[Cell::default(); WAYS]; 1 << MIN_BITS];
         let dropped = vec![0; buckets.len()];
         Self { buckets, dropped, secret, began: now, complete_since: now, by_frequency: false }
     }
@@ -76,13 +76,13 @@ impl Accesses {
 
     /// Grows until it has a cell for each of these keys.
     pub(crate) fn reserve(&mut self, keys: u64) {
-        while ((self.buckets.len() * WAYS) as u64) < keys && self.buckets.len() < MOST_BUCKETS {
+        while ((self.buckets.len() * WAYS) as u64) < keys && self.buckets.len() < MAX_BUCKETS {
             let half = self.buckets.len();
             self.buckets.reserve_exact(half);
             self.buckets.extend_from_within(..);
             self.dropped.reserve_exact(half);
             self.dropped.extend_from_within(..);
-            let bit = (half >> LEAST_BITS) as u32;
+            let bit = (half >> MIN_BITS) as u32;
             for (at, bucket) in self.buckets.iter_mut().enumerate() {
                 let is_foreign = |cell: &&mut Cell| (cell.tag() & bit != 0) != (at >= half);
                 bucket.iter_mut().filter(is_foreign).for_each(|cell| *cell = Cell::default());
@@ -91,7 +91,7 @@ impl Accesses {
     }
 
     /// The key with this [`access_hash`] is used now.
-    pub(crate) fn note(&mut self, hash: u32, now: Instant, chance: &mut Chance) {
+    pub(crate) fn note(&mut self, hash: u32, now: Instant, rng: &mut Rng) {
         let (at, tag) = self.place_of(hash);
         let tick = self.tick(now);
         let bucket = &mut self.buckets[at];
@@ -99,7 +99,7 @@ impl Accesses {
         let (cell, count) = if let Some(cell) = bucket.iter_mut().find(|cell| cell.holds(tag)) {
             let count = cell.heat(tick).frequency;
             let odds = u64::from(count.saturating_sub(FIRST_COUNT)) * LOG_FACTOR + 1;
-            let rises = count == 0 || (by_frequency && chance.chance(1, odds));
+            let rises = count == 0 || (by_frequency && rng.chance(1, odds));
             (cell, count.saturating_add(rises.into()))
         } else {
             let rank = |cell: &&mut Cell| (!cell.is_empty(), cell.heat(tick).rank(by_frequency));
@@ -122,7 +122,7 @@ impl Accesses {
 
     /// The time for which a key has surely not been used. Clients delete keys by it, so a key
     /// without a cell counts as the last one that has lost its cell in that bucket.
-    pub(crate) fn least_idle(&self, key: Key<'_>, now: Instant) -> Span {
+    pub(crate) fn min_idle(&self, key: Key<'_>, now: Instant) -> Span {
         let (at, tag) = self.place_of(self.hash_of(key));
         let cell = self.buckets[at].iter().find(|cell| cell.holds(tag));
         let used = cell.map_or(self.dropped[at], |cell| cell.tick);
@@ -146,7 +146,7 @@ impl Accesses {
 
     /// The bucket and the tag of a key.
     fn place_of(&self, hash: u32) -> (usize, u32) {
-        let tag = (hash >> LEAST_BITS) & ((1 << TAG_BITS) - 1);
+        let tag = (hash >> MIN_BITS) & ((1 << TAG_BITS) - 1);
         (hash as usize & (self.buckets.len() - 1), tag)
     }
 
@@ -205,10 +205,10 @@ mod tests {
     #[test]
     fn a_table_that_grows_keeps_its_keys() {
         let mut accesses = Accesses::new(7, second(0));
-        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        let rng = &mut Rng::new(Seed::from_number(1), 0);
         for number in 1..=1_000_u64 {
             accesses.reserve(8 * number);
-            accesses.note(access_hash(key(&number.to_le_bytes()), 7), second(number), chance);
+            accesses.note(access_hash(key(&number.to_le_bytes()), 7), second(number), rng);
         }
         for number in 1..=1_000_u64 {
             let idle = accesses.heat(key(&number.to_le_bytes()), second(1_000)).idle;
@@ -220,14 +220,14 @@ mod tests {
     #[test]
     fn a_key_that_has_lost_its_cell_is_never_idle_for_too_long() {
         let mut accesses = Accesses::new(7, second(0));
-        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        let rng = &mut Rng::new(Seed::from_number(1), 0);
         for number in 1..=1_000_u64 {
-            accesses.note(access_hash(key(&number.to_le_bytes()), 7), second(number), chance);
+            accesses.note(access_hash(key(&number.to_le_bytes()), 7), second(number), rng);
         }
         accesses.forget(key(&999_u64.to_le_bytes()), second(1_000));
         accesses.reserve(1_000);
         for number in 1..=1_000_u64 {
-            let idle = accesses.least_idle(key(&number.to_le_bytes()), second(2_000));
+            let idle = accesses.min_idle(key(&number.to_le_bytes()), second(2_000));
             assert!(idle <= second(2_000).since(second(number)), "key {number}: {idle:?}");
             assert!(idle >= Span::millis(1_000_000), "key {number}: {idle:?}");
         }
@@ -236,9 +236,9 @@ mod tests {
     #[test]
     fn the_counter_rises_by_the_logarithm_and_falls_by_the_minute() {
         let mut accesses = Accesses { by_frequency: true, ..Accesses::new(7, second(0)) };
-        let chance = &mut Chance::new(Seed::from_number(1), 0);
-        accesses.note(access_hash(key(b"rare"), 7), second(0), chance);
-        (0..1_000).for_each(|_| accesses.note(access_hash(key(b"hot"), 7), second(0), chance));
+        let rng = &mut Rng::new(Seed::from_number(1), 0);
+        accesses.note(access_hash(key(b"rare"), 7), second(0), rng);
+        (0..1_000).for_each(|_| accesses.note(access_hash(key(b"hot"), 7), second(0), rng));
         let frequency = |name, at| accesses.heat(key(name), second(at)).frequency;
         assert!((14..=24).contains(&frequency(b"hot", 0)), "Redis has about 18");
         assert_eq!([0, 120, 600].map(|at| frequency(b"rare", at)), [5, 3, 0]);

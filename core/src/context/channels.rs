@@ -19,19 +19,19 @@ impl Context<'_> {
     /// so messages have some room of their own behind it. Beyond that, the subscribers are closed.
     pub(crate) fn publish(&mut self, node: NodeId, published: &Published<'_>) {
         let is_late = is_swamped(node, self);
-        let most_late = self.peer_bytes() / 2;
+        let max_late = self.peer_bytes() / 2;
         let Some(peer) = self.peers.peer_mut(node) else { return };
         peer.published += 1;
         let bytes = FRAME_BYTES + published.channel.len() + published.message.len();
         peer.published_late = if is_late { peer.published_late.saturating_add(bytes) } else { 0 };
-        if !peer.alive || peer.published_late > most_late {
+        if !peer.alive || peer.published_late > max_late {
             return;
         }
         let message = Message::Published(Published { number: peer.published, ..*published });
         self.send_in_order(node, &message, published.message.len());
     }
 
-    /// Sends a message of about `bytes` behind all earlier ones. A long one goes in pieces.
+    /// Sends a message of about `bytes` behind all earlier ones. A long one goes in fragments.
     pub(crate) fn send_in_order(&mut self, node: NodeId, message: &Message<'_>, bytes: usize) {
         if bytes > self.config.limits.chunk_bytes || self.lines.unsent(node) > 0 {
             self.lines.push(node, message);
@@ -65,7 +65,7 @@ impl Context<'_> {
         listeners.latest = place;
         let before = core::mem::replace(&mut peer.received, published.number);
         if published.number <= before {
-            // It was overtaken, or the count is from a late message of an earlier life.
+            // It was overtaken, or the count is from a late message of an earlier boot.
             return true;
         }
         self.pass_on(published);
@@ -149,12 +149,12 @@ impl Context<'_> {
         let subscribers = &self.sessions.channels.listeners(id).engines;
         let reply = &mut Reply::new(&mut bytes, request.proto);
         subscribers.describe(request.spec, &request.args, id, self.ring, reply);
-        self.answer(id, request.origin, request.proto, |reply| reply.raw(&bytes));
+        self.reply_to(id, request.origin, request.proto, |reply| reply.raw(&bytes));
     }
 
     /// Tells a new leader which channels of a partition have subscribers on this node.
     pub(crate) fn list_subscribers(&mut self, from: NodeId, partition: PartitionId, term: Term) {
-        let is_behind = self.sessions.room.is_limited() && self.clogged(from);
+        let is_behind = self.sessions.headroom.is_limited() && self.clogged(from);
         let listeners = self.sessions.channels.listeners(partition);
         if term < listeners.term {
             return;
@@ -166,7 +166,7 @@ impl Context<'_> {
         }
         let mut sums = Vec::new();
         listeners.engines.put_sums(&mut sums);
-        let number = listeners.number(self.life);
+        let number = listeners.number(self.boot);
         let list = SubscriberList { partition, term, number, sums: &sums };
         self.send_in_order(from, &Message::Subscribers(list), sums.len());
     }

@@ -3,11 +3,11 @@
 
 use crate::context::{Context, Origin};
 use crate::ids::{Index, PartitionId, Term};
-use crate::message::{self, Answer, Fate, Finding, Message, QueryReply};
+use crate::message::{self, Fate, Finding, ForwardReply, Message, QueryReply};
 
 impl Context<'_> {
     /// Answers a write with OK, although its entry is not committed yet.
-    pub(crate) fn answer_early(
+    pub(crate) fn reply_early(
         &mut self,
         partition: PartitionId,
         origin: Origin,
@@ -17,17 +17,18 @@ impl Context<'_> {
             Origin::None => return,
             Origin::Client(ticket) => (self.config.engine, ticket),
             Origin::Engine(engine, ticket) => (engine, ticket),
-            Origin::Peer { node, life, attempt, id } => {
+            Origin::Peer { node, boot, attempt, id } => {
                 let fate = Fate::Early;
                 let leader = None;
                 let bytes = &index.0.to_le_bytes();
-                let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-                return message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+                let reply =
+                    ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes };
+                return message::send(&mut self.out.sends, node.0, &Message::ForwardReply(reply));
             }
         };
-        let life = self.life;
+        let boot = self.boot;
         let finding = Finding::Early { ticket, term, index };
-        self.answer_query(self.config.node, &QueryReply { partition, engine, life, finding });
-        self.answer_bytes(partition, origin, b"+OK\r\n");
+        self.reply_to_query(self.config.node, &QueryReply { partition, engine, boot, finding });
+        self.reply_bytes_to(partition, origin, b"+OK\r\n");
     }
 }

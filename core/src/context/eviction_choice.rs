@@ -11,17 +11,17 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::context::Context;
 use crate::context::accesses::Accesses;
+use crate::headroom::{Occupancy, Policy};
 use crate::ids::{KEYSPACES, Keyspace};
-use crate::room::{Occupancy, Policy};
 use crate::store::{Candidate, Store};
 use crate::time::{Instant, Span, WallTime};
 
 /// The most keys in one operation, and the most bytes of their names: about a millisecond.
-const MOST_KEYS: u64 = 512;
-const MOST_NAME_BYTES: usize = 32 << 10;
+const MAX_KEYS: u64 = 512;
+const MAX_NAME_BYTES: usize = 32 << 10;
 /// Candidates for each key that goes, and the least number of them.
 const CANDIDATES_PER_KEY: u64 = 8;
-const LEAST_CANDIDATES: u64 = 64;
+const MIN_CANDIDATES: u64 = 64;
 /// A lap ends when a partition has been asked for this part of its keys.
 const LAP_PART: u64 = 4;
 /// The first lap has no previous one, so it spares the keys that were used this shortly before it.
@@ -72,7 +72,7 @@ impl Round {
             let behind = &mut self.behind[usize::from(victim.key.keyspace.0)];
             *behind = (victim.expires_at.unwrap_or_default(), victim.next_hash).max(*behind);
         }
-        let is_full = victims.len() as u64 >= MOST_KEYS || names >= MOST_NAME_BYTES;
+        let is_full = victims.len() as u64 >= MAX_KEYS || names >= MAX_NAME_BYTES;
         self.freed += freed;
         self.goes_on = is_full && freed < bytes;
     }
@@ -111,7 +111,7 @@ impl Victims {
         let (hashes, []) = hashes.as_chunks() else { return Err(Malformed) };
         if let Some(accesses) = &mut self.accesses {
             for hash in hashes {
-                accesses.note(u32::from_le_bytes(*hash), context.now.mono, context.chance);
+                accesses.note(u32::from_le_bytes(*hash), context.now.mono, context.rng);
             }
         }
         Ok(())
@@ -121,27 +121,27 @@ impl Victims {
     pub(crate) fn choose<'s>(
         &mut self,
         store: &'s Store,
-        room: &Occupancy,
+        headroom: &Occupancy,
         round: &mut Round,
         context: &mut Context<'_>,
     ) -> Vec<Candidate<'s>> {
-        let own = evictable(store, room.policy);
-        let bytes = demanded(store, room).saturating_sub(round.freed);
+        let own = evictable(store, headroom.policy);
+        let bytes = demanded(store, headroom).saturating_sub(round.freed);
         round.goes_on = false;
         if bytes == 0 {
             return Vec::new();
         }
         // At the limit, writes wait for the eviction, so no key is spared.
-        let spares = !room.awaits_eviction();
+        let spares = !headroom.awaits_eviction();
         // Chance rounds a demand for a part of a key. Otherwise a small partition would lose as
         // many keys as a large one. All partitions together still give about one key, or more.
-        let key_bytes = own.div_ceil(count(store, room.policy));
-        let all = room.used.evictable;
-        let least = share(key_bytes, own, all);
-        if spares && context.chance.up_to(key_bytes - 1) >= bytes.max(least) {
+        let key_bytes = own.div_ceil(count(store, headroom.policy));
+        let all = headroom.used.evictable;
+        let min = share(key_bytes, own, all);
+        if spares && context.rng.up_to(key_bytes - 1) >= bytes.max(min) {
             return Vec::new();
         }
-        let mut victims = self.coldest(store, (bytes, room.policy), round, context);
+        let mut victims = self.coldest(store, (bytes, headroom.policy), round, context);
         round.note(&victims, bytes);
         let Some(accesses) = &mut self.accesses else { return victims };
         let now = context.now.mono;
@@ -152,7 +152,7 @@ impl Victims {
             self.laps = Some([present, now]);
             self.asked = 0;
         }
-        if spares && room.policy.needs_accesses() {
+        if spares && headroom.policy.needs_accesses() {
             victims.retain(|victim| accesses.heat(victim.key, now).idle >= now.since(previous));
         }
         for victim in &victims {
@@ -171,14 +171,14 @@ impl Victims {
     ) -> Vec<Candidate<'s>> {
         let keys = count(store, policy);
         let all = count(store, Policy::AllKeysRandom);
-        let wanted = share(all, bytes, store.live_memory() as u64).clamp(1, MOST_KEYS);
-        let sample = (wanted * CANDIDATES_PER_KEY).max(LEAST_CANDIDATES);
+        let wanted = share(all, bytes, store.live_memory() as u64).clamp(1, MAX_KEYS);
+        let sample = (wanted * CANDIDATES_PER_KEY).max(MIN_CANDIDATES);
         let mut candidates = Vec::new();
         for (keyspace, hand) in (0..).map(Keyspace).zip(&mut self.hands) {
             // A keyspace gets its share of the sample. Chance rounds it, so that a keyspace with
             // few keys loses no more than others.
             let own = sample * count_in(store, keyspace, policy);
-            let own = ((own + context.chance.up_to(keys.max(1) - 1)) / keys.max(1)) as usize;
+            let own = ((own + context.rng.up_to(keys.max(1) - 1)) / keys.max(1)) as usize;
             let is_sparse = store.len_expiring(keyspace) * CANDIDATES_PER_KEY < store.len(keyspace);
             if policy == Policy::VolatileTtl || (policy.is_volatile() && is_sparse) {
                 let from = round.behind[usize::from(keyspace.0)];
@@ -195,7 +195,7 @@ impl Victims {
                 (_, Some(accesses)) if policy.needs_accesses() => {
                     accesses.heat(candidate.key, context.now.mono).rank(policy.is_lfu())
                 }
-                _ => context.chance.bits(),
+                _ => context.rng.bits(),
             };
             // Of two keys that this replica has not seen in use, the older write goes first.
             (rank, candidate.version)
@@ -203,7 +203,7 @@ impl Victims {
         let mut freed = 0;
         let mut names = 0;
         let is_needed = |candidate: &Candidate<'_>| {
-            let is_needed = freed < bytes && names < MOST_NAME_BYTES;
+            let is_needed = freed < bytes && names < MAX_NAME_BYTES;
             freed += candidate.bytes as u64;
             names += candidate.key.name.len();
             is_needed
@@ -222,8 +222,12 @@ pub(crate) fn evictable(store: &Store, policy: Policy) -> u64 {
 
 /// Bytes that a node asks of a store. Its report may not show the last eviction yet, so each one
 /// goes half the way.
-pub(crate) fn demanded(store: &Store, room: &Occupancy) -> u64 {
-    let own = share(room.excess().div_ceil(2), evictable(store, room.policy), room.used.evictable);
+pub(crate) fn demanded(store: &Store, headroom: &Occupancy) -> u64 {
+    let own = share(
+        headroom.excess().div_ceil(2),
+        evictable(store, headroom.policy),
+        headroom.used.evictable,
+    );
     // The keys take their part of the indexes with them.
     let keys = store.live_memory() as u64;
     share(own, keys, keys + store.index_memory() as u64)

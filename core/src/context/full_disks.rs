@@ -10,7 +10,7 @@ use crate::ring::Ack;
 impl Context<'_> {
     /// Whether a node is out of disk.
     pub(crate) fn is_out_of_disk(&self, node: NodeId) -> bool {
-        self.peers.rooms.is_out_of_disk(node, self.now.mono, self.config.timing.patience)
+        self.peers.headrooms.is_out_of_disk(node, self.now.mono, self.config.timing.request_timeout)
     }
 
     /// Whether a majority of a consensus partition runs and has disk, before and after its move.
@@ -25,11 +25,11 @@ impl Context<'_> {
         !self.ring.is_eventual(id) && is_majority(row.voters()) && is_majority(row.target)
     }
 
-    /// Whether the writes of a partition do without a node, so that its room does not count.
+    /// Whether the writes of a partition do without a node, so that its headroom does not count.
     pub(crate) fn spares(&self, id: PartitionId, node: NodeId) -> bool {
         self.is_out_of_disk(node)
             && self.has_majority_with_disk(id)
-            && !self.peers.rooms.needs_disks(id, self.now.mono)
+            && !self.peers.headrooms.needs_disks(id, self.now.mono)
     }
 
     /// The nodes that must have room for a growing write to a partition.
@@ -49,7 +49,7 @@ impl Context<'_> {
     /// A leader needs a full disk to commit. The clients of all engines may write to it.
     pub(crate) fn hear_need_of_disks(&mut self, id: PartitionId) {
         let config = self.config;
-        self.peers.rooms.note_need_of_disks(id, self.now.mono, &config.timing);
+        self.peers.headrooms.note_need_of_disks(id, self.now.mono, &config.timing);
         for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
             self.send_memo(engine, Memo::NeedsDisks(id));
         }

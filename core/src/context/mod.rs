@@ -24,15 +24,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::budget::{Books, Holder};
+use crate::budget::{Accounts, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication, ScriptReport};
 use crate::config::{EngineConfig, Fsync};
-use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, EngineId, NodeId, PartitionId, Term};
 use crate::message::{
-    self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Memo, Message, QueryReply,
-    Ticket,
+    self, Eventual, Fate, Finding, Forward, ForwardReply, Handback, Lines, Memo, Message,
+    QueryReply, Ticket,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -40,7 +40,7 @@ use crate::placement::Partitioning;
 use crate::raft;
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::session::{ENGINE, REREAD, Sessions};
 use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
@@ -48,7 +48,7 @@ use crate::wal::Wal;
 pub(crate) use probes::{Probes, Unanswered};
 pub(crate) use receipts::Receipts;
 pub(crate) use receiver::{Arrival, Receiver};
-pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_answers_ok, writes};
+pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_replies_ok, writes};
 pub(crate) use scan::{longest_step, sample_options, scan};
 pub(crate) use shortage::{Shortage, Shortages};
 pub(crate) use work::{Done, command_apart, open_apart};
@@ -65,25 +65,25 @@ const OWN_BUFFER_ABOVE: usize = 1 << 20;
 /// The surroundings of a partition during a turn.
 pub(crate) struct Context<'a> {
     pub(crate) now: Now,
-    pub(crate) life: Life,
-    /// Whether the number of this life is on disk. Before that, no message may bear it.
+    pub(crate) boot: Boot,
+    /// Whether the number of this boot is on disk. Before that, no message may bear it.
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
     /// What a simulation pretends to be scarce in this turn.
     pub(crate) shortages: Shortages,
-    pub(crate) books: &'a Books,
+    pub(crate) accounts: &'a Accounts,
     pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,
     pub(crate) peers: &'a mut Peers,
-    pub(crate) chance: &'a mut Chance,
+    pub(crate) rng: &'a mut Rng,
     pub(crate) wal: &'a mut Wal,
     pub(crate) sessions: &'a mut Sessions,
     pub(crate) read_queue: &'a mut read_queue::ReadQueue,
     pub(crate) out: &'a mut Outputs,
     pub(crate) counts: &'a mut Counts,
-    /// The latest known life of this node; see [`Fate::Outlived`].
-    pub(crate) outlived: &'a mut Life,
-    /// Reused memory for an answer or an entry.
+    /// The latest known boot of this node; see [`Fate::Outlived`].
+    pub(crate) outlived: &'a mut Boot,
+    /// Reused memory for a reply or an entry.
     pub(crate) scratch: &'a mut Vec<u8>,
     /// Reused memory for large commands.
     pub(crate) pool: &'a mut BufferPool,
@@ -95,7 +95,7 @@ pub(crate) struct Context<'a> {
     pub(crate) visited: &'a Cell<usize>,
     /// Long messages to other nodes.
     pub(crate) lines: &'a mut Lines,
-    /// Answers to queries of this engine, as frames. It takes them at the end of the turn.
+    /// Replies to queries of this engine, as frames. It takes them at the end of the turn.
     pub(crate) inbox: &'a mut Vec<u8>,
     pub(crate) interpreter: &'a mut Interpreter,
     /// The messages of scripts below the level of release 0.8, until the engine sends them.
@@ -145,11 +145,11 @@ impl Context<'_> {
     pub(crate) fn raft(&mut self) -> raft::Context<'_, Wal> {
         raft::Context {
             now: self.now.mono,
-            life: self.life,
+            boot: self.boot,
             config: self.config,
             keeps_lineage: self.wal.keeps_lineage(self.ring.level()),
             peers: self.peers,
-            chance: self.chance,
+            rng: self.rng,
             journal: self.wal,
             sends: &mut self.out.sends,
             events: &mut self.out.events,
@@ -210,8 +210,8 @@ impl Context<'_> {
     /// Frees the reused memory if one large item has grown it, since no holder counts it.
     #[inline]
     pub(crate) fn trim_scratch(&mut self) {
-        self.sessions.free_lost_answer();
-        if self.scratch.capacity() > self.books.budget().spare_buffer() {
+        self.sessions.free_lost_reply();
+        if self.scratch.capacity() > self.accounts.budget().spare_buffer() {
             let large = core::mem::take(self.scratch);
             free_apart(Vec::from([large]), self.link_share(), &mut self.out.work);
         }
@@ -235,7 +235,7 @@ impl Context<'_> {
     /// Whether too many bytes wait for a node to take more of its commands. Long commands of this
     /// node do not count: two nodes that send each other such commands would refuse them for ever.
     pub(crate) fn clogged(&self, node: NodeId) -> bool {
-        let waiting = self.lines.unsent_answers(node) + self.out.sends.len(node.0);
+        let waiting = self.lines.unsent_replies(node) + self.out.sends.len(node.0);
         self.peers.unsent(node) + waiting > self.peer_bytes()
     }
 
@@ -244,25 +244,25 @@ impl Context<'_> {
     /// outbox has more room, so that no partition starves.
     #[inline]
     pub(crate) fn may_forward(&self, node: NodeId, bytes: usize, is_first: bool) -> bool {
-        let room = &self.sessions.room;
+        let headroom = &self.sessions.headroom;
         let lines =
-            if bytes > room.small() { self.lines.held(node) } else { self.lines.unsent(node) };
+            if bytes > headroom.small() { self.lines.held(node) } else { self.lines.unsent(node) };
         let held = self.peers.unsent(node) + lines + self.out.sends.len(node.0);
         held < self.config.limits.snapshot_bytes
-            || !room.is_limited()
-            || (is_first && bytes <= room.small())
+            || !headroom.is_limited()
+            || (is_first && bytes <= headroom.small())
             || held < self.peer_bytes() / if is_first { 1 } else { 2 }
     }
 
     /// The share of the messages to and from all nodes.
     pub(crate) fn link_share(&self) -> usize {
-        self.books.budget().share(Holder::Links)
+        self.accounts.budget().share(Holder::Links)
     }
 
     /// A command or reply of more bytes needs a permit.
     #[inline]
     pub(crate) fn large_item(&self) -> usize {
-        self.books.budget().large_item(self.config.engines)
+        self.accounts.budget().large_item(self.config.engines)
     }
 
     /// The bytes that may wait for one node: its part of the share, or two windows of a snapshot.
@@ -275,19 +275,21 @@ impl Context<'_> {
     /// its own replica, or asks again.
     #[inline]
     pub(crate) fn withholds(&self, origin: Origin, bytes: usize) -> bool {
-        let (Origin::Peer { node, .. }, room) = (origin, &self.sessions.room) else { return false };
-        bytes > room.small() && self.lines.unsent_answers(node) > room.share() / 2
+        let (Origin::Peer { node, .. }, headroom) = (origin, &self.sessions.headroom) else {
+            return false;
+        };
+        bytes > headroom.small() && self.lines.unsent_replies(node) > headroom.share() / 2
     }
 
     /// The size by which the reply to a forwarded read limits the next commands.
     #[inline]
     pub(crate) fn paced_reply(&self, bytes: usize) -> usize {
-        self.sessions.room.expected(bytes).min(bytes)
+        self.sessions.headroom.expected(bytes).min(bytes)
     }
 
     /// Whether long reads wait at their leaders until this node has room for their replies.
     pub(crate) fn paces_replies(&self) -> bool {
-        self.sessions.room.is_limited()
+        self.sessions.headroom.is_limited()
     }
 
     /// Whether a command is that of a client here who has disconnected.
@@ -300,36 +302,37 @@ impl Context<'_> {
         self.read_queue.hear(way, wants_pause, self.now.mono);
     }
 
-    /// Sends two pieces of long messages to each node that few bytes wait for. Short messages pass
-    /// between the pieces.
+    /// Sends two fragments of long messages to each node that few bytes wait for. Short messages
+    /// pass between the fragments.
     pub(crate) fn send_long_messages(&mut self) {
         if !self.lines.is_busy() {
             return;
         }
         let limits = &self.config.limits;
         let share = self.link_share();
-        self.lines.has_room = false;
+        self.lines.has_headroom = false;
         for peer in self.peers.peers() {
             let waits = self.peers.unsent(peer.node) + self.out.sends.len(peer.node.0);
-            let room = limits.snapshot_bytes.saturating_sub(waits);
+            let headroom = limits.snapshot_bytes.saturating_sub(waits);
             // A stream of short messages must not keep the long ones out.
-            let is_shared = self.sessions.room.is_limited()
+            let is_shared = self.sessions.headroom.is_limited()
                 && self.out.sends.len(peer.node.0) >= limits.chunk_bytes;
-            let room = if is_shared { room.max(2 * limits.chunk_bytes) } else { room };
-            let piece = limits.chunk_bytes;
+            let headroom = if is_shared { headroom.max(2 * limits.chunk_bytes) } else { headroom };
+            let fragment = limits.chunk_bytes;
             let sends = &mut self.out.sends;
-            let done = self.lines.send(peer.node, piece, room.min(2 * piece), sends);
-            self.lines.has_room |= room > 2 * piece && self.lines.unsent(peer.node) > 0;
+            let done = self.lines.send(peer.node, fragment, headroom.min(2 * fragment), sends);
+            self.lines.has_headroom |= headroom > 2 * fragment && self.lines.unsent(peer.node) > 0;
             free_apart(done, share, &mut self.out.work);
         }
     }
 
-    /// Sends a command to a node. A long one goes in pieces, and so do those after it, to keep
+    /// Sends a command to a node. A long one goes in fragments, and so do those after it, to keep
     /// their order. One that `is_first` in its outbox has no order to keep.
     pub(crate) fn forward(&mut self, to: NodeId, forward: Forward<'_>, is_first: bool) {
         let long = forward.args.len() > self.config.limits.chunk_bytes;
         let message = Message::Forward(forward);
-        if long || (self.lines.unsent(to) > 0 && !(is_first && self.sessions.room.is_limited())) {
+        if long || (self.lines.unsent(to) > 0 && !(is_first && self.sessions.headroom.is_limited()))
+        {
             self.lines.push(to, &message);
         } else {
             message::send(&mut self.out.sends, to.0, &message);
@@ -344,7 +347,7 @@ impl Context<'_> {
         self.send_any_length(to, &Message::Eventual(id, message), length);
     }
 
-    /// Sends a message of about `length` bytes: in pieces if it is long.
+    /// Sends a message of about `length` bytes: in fragments if it is long.
     pub(crate) fn send_any_length(&mut self, to: NodeId, message: &Message<'_>, length: usize) {
         if length > self.config.limits.chunk_bytes {
             self.lines.push(to, message);
@@ -369,25 +372,25 @@ impl Context<'_> {
     /// Not generic, because a copy of the sessions' code for each caller would slow the build.
     #[inline(never)]
     fn reply_with(&mut self, ticket: Ticket, write: &mut dyn FnMut(&mut Vec<u8>)) {
-        self.sessions.answer(ticket, &mut self.out.replies, &mut self.out.closes, write);
+        self.sessions.reply(ticket, &mut self.out.replies, &mut self.out.closes, write);
     }
 
     /// Answers a client of this engine with encoded bytes.
     pub(crate) fn reply_bytes(&mut self, ticket: Ticket, bytes: &[u8]) {
-        if self.sessions.answer_at_once(ticket, bytes, &mut self.out.replies) {
+        if self.sessions.reply_at_once(ticket, bytes, &mut self.out.replies) {
             return;
         }
         if ScriptReport::split(bytes).is_some() {
             self.sessions.catch_report(ticket, bytes.to_vec());
         } else if bytes.len() > OWN_BUFFER_ABOVE {
-            self.sessions.answer_long(ticket, bytes.to_vec(), self.out);
+            self.sessions.reply_to_long(ticket, bytes.to_vec(), self.out);
         } else {
             self.reply_with(ticket, &mut |buffer| buffer.extend_from_slice(bytes));
         }
     }
 
     /// Answers a command of a partition.
-    pub(crate) fn answer(
+    pub(crate) fn reply_to(
         &mut self,
         partition: PartitionId,
         origin: Origin,
@@ -401,7 +404,7 @@ impl Context<'_> {
                 let mut bytes = core::mem::take(self.scratch);
                 bytes.clear();
                 write(&mut Reply::new(&mut bytes, proto));
-                self.answer_bytes(partition, origin, &bytes);
+                self.reply_bytes_to(partition, origin, &bytes);
                 *self.scratch = bytes;
             }
         }
@@ -409,7 +412,7 @@ impl Context<'_> {
 
     /// Answers a command of a partition with encoded bytes.
     #[inline(always)]
-    pub(crate) fn answer_bytes(&mut self, partition: PartitionId, origin: Origin, bytes: &[u8]) {
+    pub(crate) fn reply_bytes_to(&mut self, partition: PartitionId, origin: Origin, bytes: &[u8]) {
         match origin {
             Origin::None => {}
             Origin::Client(ticket) => self.reply_bytes(ticket, bytes),
@@ -417,34 +420,35 @@ impl Context<'_> {
                 let message = Message::Handback(Handback { ticket, bytes });
                 message::send(&mut self.out.handoffs, u32::from(engine.0), &message);
             }
-            Origin::Peer { node, life, attempt, id } => {
+            Origin::Peer { node, boot, attempt, id } => {
                 let fate = Fate::Done;
                 let leader = None;
                 let term = Term(0);
-                let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-                self.send_any_length(node, &Message::Answer(answer), bytes.len());
+                let reply =
+                    ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes };
+                self.send_any_length(node, &Message::ForwardReply(reply), bytes.len());
             }
         }
     }
 
     /// Answers a read. Its hits and misses count at the node of its client.
     #[inline(always)]
-    pub(crate) fn answer_read(
+    pub(crate) fn reply_to_read(
         &mut self,
         partition: PartitionId,
         origin: Origin,
         bytes: &[u8],
         Found { hits, misses }: Found,
     ) {
-        if let Origin::Peer { node, life, attempt, id } = origin {
+        if let Origin::Peer { node, boot, attempt, id } = origin {
             let fate = Fate::Done;
             let leader = None;
-            let term = Answer::term_of_lookups(hits, misses);
-            let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-            return self.send_any_length(node, &Message::Answer(answer), bytes.len());
+            let term = ForwardReply::term_of_lookups(hits, misses);
+            let reply = ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes };
+            return self.send_any_length(node, &Message::ForwardReply(reply), bytes.len());
         }
         self.count_lookups(origin, (hits, misses));
-        self.answer_bytes(partition, origin, bytes);
+        self.reply_bytes_to(partition, origin, bytes);
     }
 
     /// Counts the hits and misses of a read, if a user of this node has asked for it.
@@ -458,26 +462,26 @@ impl Context<'_> {
 
     /// Answers a command of a partition with many bytes, which are not copied. For another node
     /// they are a whole frame: see [`Origin::prepare`].
-    pub(crate) fn answer_long(&mut self, origin: Origin, bytes: Vec<u8>) {
+    pub(crate) fn reply_to_long(&mut self, origin: Origin, bytes: Vec<u8>) {
         match origin {
             Origin::None => {}
             Origin::Client(ticket) if ScriptReport::split(&bytes).is_some() => {
                 self.sessions.catch_report(ticket, bytes);
             }
-            Origin::Client(ticket) => self.sessions.answer_long(ticket, bytes, self.out),
+            Origin::Client(ticket) => self.sessions.reply_to_long(ticket, bytes, self.out),
             Origin::Engine(engine, ticket) => {
-                if self.sessions.room.is_limited() {
+                if self.sessions.headroom.is_limited() {
                     self.read_queue.note_passed(engine, bytes.len());
                 }
-                let answer = WorkDone::new(Done::Answer { ticket, bytes });
-                self.out.passed.push((engine, answer));
+                let reply = WorkDone::new(Done::ForwardReply { ticket, bytes });
+                self.out.passed.push((engine, reply));
             }
             Origin::Peer { node, .. } => self.lines.push_frame(node, bytes),
         }
     }
 
-    /// Sends the answer to a query to the engine that asked, on this or another node.
-    pub(crate) fn answer_query(&mut self, to: NodeId, reply: &QueryReply<'_>) {
+    /// Sends the reply to a query to the engine that asked, on this or another node.
+    pub(crate) fn reply_to_query(&mut self, to: NodeId, reply: &QueryReply<'_>) {
         let message = Message::QueryReply(*reply);
         if to != self.config.node {
             self.send_any_length(to, &message, reply.long_part());
@@ -486,12 +490,12 @@ impl Context<'_> {
         } else if reply.engine != self.config.engine {
             message::send(&mut self.out.handoffs, reply.engine.0.into(), &message);
         } else {
-            self.answer_own_query(reply);
+            self.reply_to_own_query(reply);
         }
     }
 
     /// Answers a query of this engine.
-    fn answer_own_query(&mut self, reply: &QueryReply<'_>) {
+    fn reply_to_own_query(&mut self, reply: &QueryReply<'_>) {
         let Finding::Early { ticket, term, index } = reply.finding else {
             message::put(self.inbox, &Message::QueryReply(*reply));
             return;
@@ -502,9 +506,9 @@ impl Context<'_> {
         }
     }
 
-    /// Whether a message travels in pieces even within this node.
+    /// Whether a message travels in fragments even within this node.
     pub(crate) fn is_long_locally(&self, message: &Message<'_>) -> bool {
-        message.payload_len() > message::LOCAL_PIECE.within(&self.config.limits)
+        message.payload_len() > message::LOCAL_FRAGMENT.within(&self.config.limits)
     }
 
     /// Sends a memo to another engine of this node.
@@ -512,24 +516,24 @@ impl Context<'_> {
         message::send(&mut self.out.handoffs, to.0.into(), &Message::Memo(memo));
     }
 
-    /// A write of `node` was not applied, because the log holds writes of a later life. Tells
-    /// `node`, which may be this one, about that life.
+    /// A write of `node` was not applied, because the log holds writes of a later boot. Tells
+    /// `node`, which may be this one, about that boot.
     pub(crate) fn outlived(
         &mut self,
         partition: PartitionId,
         node: NodeId,
         origin: Origin,
-        later: Life,
+        later: Boot,
     ) {
         if node == self.config.node {
             *self.outlived = later.max(*self.outlived);
-        } else if let Origin::Peer { node, life, attempt, id } = origin {
+        } else if let Origin::Peer { node, boot, attempt, id } = origin {
             let fate = Fate::Outlived;
             let term = Term(0);
             let leader = None;
             let bytes = &later.0.to_le_bytes();
-            let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-            message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+            let reply = ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes };
+            message::send(&mut self.out.sends, node.0, &Message::ForwardReply(reply));
         }
     }
 
@@ -537,7 +541,7 @@ impl Context<'_> {
     pub(crate) fn lose(&mut self, partition: PartitionId, origin: Origin) {
         match origin {
             Origin::Client(ticket) => self.sessions.lose(ticket, self.out),
-            Origin::Engine(..) => self.answer_bytes(partition, origin, &[]),
+            Origin::Engine(..) => self.reply_bytes_to(partition, origin, &[]),
             Origin::None | Origin::Peer { .. } => {}
         }
     }
@@ -554,14 +558,15 @@ impl Context<'_> {
         match origin {
             Origin::None => {}
             Origin::Client(_) | Origin::Engine(..) => {
-                self.answer(partition, origin, Proto::Resp2, |reply| {
+                self.reply_to(partition, origin, Proto::Resp2, |reply| {
                     reply.error("TRYAGAIN The write was not applied: leadership was lost");
                 });
             }
-            Origin::Peer { node, life, attempt, id } => {
+            Origin::Peer { node, boot, attempt, id } => {
                 let bytes = &[];
-                let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-                message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+                let response =
+                    ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes };
+                message::send(&mut self.out.sends, node.0, &Message::ForwardReply(response));
             }
         }
     }

@@ -35,7 +35,7 @@ pub(crate) struct Portion {
     /// Whether leaders may keep entries that no follower needs.
     pub(crate) keeps_spare_log: bool,
     /// Whether snapshots on their way in have used up the memory.
-    pub(crate) lacks_snapshot_room: bool,
+    pub(crate) lacks_snapshot_headroom: bool,
 }
 
 impl Default for Portion {
@@ -46,7 +46,7 @@ impl Default for Portion {
             kept_log: usize::MAX,
             spare_buffer: usize::MAX,
             keeps_spare_log: true,
-            lacks_snapshot_room: false,
+            lacks_snapshot_headroom: false,
         }
     }
 }

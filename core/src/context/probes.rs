@@ -1,6 +1,7 @@
-//! Probes for a long command that may have lost its last pieces, which a relay can drop unnoticed.
+//! Probes for a long command that may have lost its last fragments, which a relay can drop
+//! unnoticed.
 //!
-//! Its timeout allows for a slow link, so it may exceed the patience of the commands behind it. A
+//! Its timeout allows for a slow link, so it may exceed the timeout of the commands behind it. A
 //! probe asks sooner. It is a command whose place lies beyond all others, so no replica takes it.
 //! The [`Receiver`](super::Receiver) ends the attempt as after any gap, and says which commands
 //! have arrived.
@@ -16,10 +17,10 @@ use crate::time::Instant;
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     /// The oldest command with its receiver, and the number of probes for them. Each one doubles
-    /// the next wait, since a probe that overtakes a late piece ends the attempt for nothing.
+    /// the next wait, since a probe that overtakes a late fragment ends the attempt for nothing.
     oldest: Option<(u64, NodeId)>,
     sent: u32,
-    /// When a command or a piece last left.
+    /// When a command or a fragment last left.
     since: Instant,
 }
 

@@ -22,7 +22,7 @@ use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
 use crate::message::Fate;
 use crate::outputs::Pool;
 use crate::resp::Reply;
-use crate::session::{Client, ENGINE, Holding, LOST, NO_ROOM};
+use crate::session::{Client, ENGINE, Holding, LOST, NO_HEADROOM};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -177,7 +177,7 @@ impl ReadQueue {
         !self.scripts.is_empty()
     }
 
-    /// Takes back the room of each script that no longer `runs`, however it has ended.
+    /// Takes back the headroom of each script that no longer `runs`, however it has ended.
     pub(crate) fn end_scripts(&mut self, runs: impl Fn(PartitionId, u64) -> bool) {
         while let Some(name) = self.scripts.iter().find(|(id, number)| !runs(*id, *number)) {
             self.end(*name);
@@ -219,29 +219,37 @@ impl ReadQueue {
 
 /// The bytes that a read may build now. `found`: its partition holds this much for earlier reads.
 #[inline(always)]
-pub(crate) fn room_for_reply(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
-    let most = context.config.limits.result_bytes;
-    if matches!(request.origin, Origin::Client(_)) && context.sessions.room.has(most) {
-        return most;
+pub(crate) fn headroom_for_reply(
+    request: &Request<'_>,
+    found: usize,
+    context: &Context<'_>,
+) -> usize {
+    let max = context.config.limits.result_bytes;
+    if matches!(request.origin, Origin::Client(_)) && context.sessions.headroom.has(max) {
+        return max;
     }
-    scarce_room(request, found, context).min(most)
+    scarce_headroom(request, found, context).min(max)
 }
 
-fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
+fn scarce_headroom(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
     let Request { spec, origin, .. } = request;
-    let room = &context.sessions.room;
-    if !room.is_limited() {
+    let headroom = &context.sessions.headroom;
+    if !headroom.is_limited() {
         return usize::MAX;
     }
     if spec.is_plain || can_wait(request) {
-        if room.is_full() && is_modest(*origin, found, context) {
-            return room.small();
+        if headroom.is_full() && is_modest(*origin, found, context) {
+            return headroom.small();
         }
-        return room.for_reply(window(Way::of(*origin), context).saturating_sub(found));
+        return headroom.for_reply(window(Way::of(*origin), context).saturating_sub(found));
     }
     // One write wakes all watchers. A page cannot wait, but it can be short, or be asked for again.
     if spec.scope == Scope::Changes {
-        return if lacks_room(*origin, found, context) { room.for_reply(0) } else { usize::MAX };
+        return if lacks_headroom(*origin, found, context) {
+            headroom.for_reply(0)
+        } else {
+            usize::MAX
+        };
     }
     // The engine itself asks for one page at a time.
     let is_paged = matches!(origin.client(), Some((_, ENGINE, _)));
@@ -250,7 +258,11 @@ fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> us
         Way::Engine(to) => context.out.handoffs.len(to.0.into()),
         Way::Here | Way::Node(_) => 0,
     };
-    if room.used() + handed > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
+    if headroom.used() + handed > headroom.max() && !is_paged {
+        headroom.for_reply(0)
+    } else {
+        usize::MAX
+    }
 }
 
 /// Whether a read can build its reply later.
@@ -263,8 +275,8 @@ fn can_wait(Request { spec, args, .. }: &Request<'_>) -> bool {
 #[cold]
 fn is_modest(origin: Origin, found: usize, context: &Context<'_>) -> bool {
     let sessions = &*context.sessions;
-    let room = &context.sessions.room;
-    let holds_little = |it: &Client| it.holding(&context.out.replies).total() <= room.small();
+    let headroom = &context.sessions.headroom;
+    let holds_little = |it: &Client| it.holding(&context.out.replies).total() <= headroom.small();
     let is_taken_soon = match origin {
         Origin::Client(it) => {
             sessions.is_first(it) && sessions.client(it.client).is_some_and(holds_little)
@@ -272,25 +284,25 @@ fn is_modest(origin: Origin, found: usize, context: &Context<'_>) -> bool {
         Origin::Engine(..) | Origin::Peer { .. } => window(Way::of(origin), context) > found,
         Origin::None => false,
     };
-    is_taken_soon && room.used() + found + room.small() <= room.most()
+    is_taken_soon && headroom.used() + found + headroom.small() <= headroom.max()
 }
 
 /// The size of a reply that a receiver may get now. Behind a reply that waits here, a large one
-/// would only take the room of that.
-pub(crate) fn room_for(origin: Origin, context: &Context<'_>) -> usize {
+/// would only take the headroom of that.
+pub(crate) fn headroom_for(origin: Origin, context: &Context<'_>) -> usize {
     let way = Way::of(origin);
     let flows = &context.read_queue.flows;
     let waits =
         origin.ticket().is_some_and(|it| flows.contains_key(&(way, it.client, it.generation)));
-    context.sessions.room.for_reply(if waits { 0 } else { window(way, context) })
+    context.sessions.headroom.for_reply(if waits { 0 } else { window(way, context) })
 }
 
 /// Whether a command that has not begun should wait, because its reply will be large. Its partition
 /// holds `found` bytes of earlier replies.
-pub(crate) fn lacks_room(origin: Origin, found: usize, context: &Context<'_>) -> bool {
-    let room = &context.sessions.room;
-    let lacks = room.is_limited()
-        && (room.is_tight_for_replies() || window(Way::of(origin), context) <= found);
+pub(crate) fn lacks_headroom(origin: Origin, found: usize, context: &Context<'_>) -> bool {
+    let headroom = &context.sessions.headroom;
+    let lacks = headroom.is_limited()
+        && (headroom.is_tight_for_replies() || window(Way::of(origin), context) <= found);
     if lacks {
         let until = context.now.mono.plus(context.config.timing.resend_every);
         context.read_queue.awaited_until.set(until);
@@ -298,19 +310,19 @@ pub(crate) fn lacks_room(origin: Origin, found: usize, context: &Context<'_>) ->
     lacks
 }
 
-/// A reply has outgrown [`room_for_reply`]. Returns whether its read waits for more room. If not,
-/// the reply is an error.
+/// A reply has outgrown [`headroom_for_reply`]. Returns whether its read waits for more room. If
+/// not, the reply is an error.
 #[cold]
-pub(crate) fn awaits_room(
+pub(crate) fn awaits_headroom(
     request: &Request<'_>,
     reply: &mut Reply<'_>,
     context: &Context<'_>,
 ) -> bool {
-    if reply.most() == context.config.limits.result_bytes {
+    if reply.max() == context.config.limits.result_bytes {
         return false;
     }
     reply.truncate(0);
-    reply.error(NO_ROOM);
+    reply.error(NO_HEADROOM);
     can_wait(request)
 }
 
@@ -321,14 +333,14 @@ fn window(way: Way, context: &Context<'_>) -> usize {
     let unsent = match way {
         Way::Here => return usize::MAX,
         Way::Engine(to) => out.handoffs.len(to.0.into()) + queue.passed.get(&way).unwrap_or(&0),
-        Way::Node(to) => context.lines.unsent_answers(to) + out.sends.len(to.0),
+        Way::Node(to) => context.lines.unsent_replies(to) + out.sends.len(to.0),
     };
     if queue.paused.get(&way).is_some_and(|until| *until > context.now.mono) {
         return 0;
     }
     // Half of the limit leaves the way open for the small replies of other clients.
-    let most = context.sessions.room.portion().min(context.peer_bytes() / 2);
-    most.saturating_sub(unsent + queue.reserved.get(&way).unwrap_or(&0))
+    let max = context.sessions.headroom.portion().min(context.peer_bytes() / 2);
+    max.saturating_sub(unsent + queue.reserved.get(&way).unwrap_or(&0))
 }
 
 /// Whether so much waits for a node that its clients are not served. Large replies alone never get
@@ -336,12 +348,13 @@ fn window(way: Way, context: &Context<'_>) -> usize {
 #[inline]
 pub(crate) fn is_swamped(node: NodeId, context: &Context<'_>) -> bool {
     context.clogged(node) && {
-        let room = &context.sessions.room;
+        let headroom = &context.sessions.headroom;
         let limits = &context.config.limits;
         let unsent = context.peers.unsent(node)
-            + context.lines.unsent_answers(node)
+            + context.lines.unsent_replies(node)
             + context.out.sends.len(node.0);
-        !room.is_limited() || unsent > limits.peer_bytes.min(room.portion() + limits.result_bytes)
+        !headroom.is_limited()
+            || unsent > limits.peer_bytes.min(headroom.portion() + limits.result_bytes)
     }
 }
 
@@ -380,7 +393,7 @@ pub(crate) fn push_script(
     name: (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    // It may have outgrown the room that it had got.
+    // It may have outgrown the headroom that it had got.
     context.read_queue.end(name);
     let memory = size_of::<Read>();
     add(
@@ -406,9 +419,9 @@ fn add(read: Read, context: &mut Context<'_>) {
         // Its node may send further commands meanwhile.
         context.not_taken(name.0, origin, Fate::Running, Term(0), None);
     }
-    context.sessions.room.take(memory);
+    context.sessions.headroom.take(memory);
     context.read_queue.insert(id, Read { place, ..read });
-    while context.read_queue.memory > 2 * context.sessions.room.portion() + memory {
+    while context.read_queue.memory > 2 * context.sessions.headroom.portion() + memory {
         let flows = context.read_queue.flows.iter();
         let (id, flow) = flows.max_by_key(|(_, flow)| flow.memory).expect("some reads wait");
         refuse(*id, flow.reads.len() - 1, context);
@@ -418,8 +431,8 @@ fn add(read: Read, context: &mut Context<'_>) {
 fn refuse(id: FlowId, at: usize, context: &mut Context<'_>) {
     let Read { job, origin, name, .. } = context.read_queue.remove(id, at);
     match job {
-        Job::Command(command) => refuse_apart(command.refuse(NO_ROOM), origin, name, context),
-        Job::Twin(_) => context.answer_bytes(name.0, origin, LOST),
+        Job::Command(command) => refuse_apart(command.refuse(NO_HEADROOM), origin, name, context),
+        Job::Twin(_) => context.reply_bytes_to(name.0, origin, LOST),
         Job::Script => recall_script(name, None, context),
     }
 }
@@ -444,14 +457,14 @@ pub(crate) fn refuse_where(
 pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
     let flows = context.read_queue.flows.iter();
     let mut turns: BTreeSet<(usize, FlowId)> = flows.map(|(id, flow)| (flow.turn, *id)).collect();
-    let mut lacks_room = false;
+    let mut lacks_headroom = false;
     while let Some((turn, id)) = turns.pop_first() {
         let read = &context.read_queue.flows[&id].reads[0];
         if context.has_left(read.origin) {
             refuse(id, 0, context);
         } else if !is_wanted(read, context) {
             continue;
-        } else if has_room(read, held, context) {
+        } else if has_headroom(read, held, context) {
             if !takes_permit(id, context) {
                 continue;
             }
@@ -463,7 +476,7 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
             queue.running.insert(name, (id.0, reply));
             *queue.reserved.entry(id.0).or_default() += reply.unwrap_or(0);
             queue.unsized_reads += usize::from(reply.is_none());
-            context.sessions.room.take(reply.unwrap_or(0));
+            context.sessions.headroom.take(reply.unwrap_or(0));
             match job {
                 Job::Command(command) => start_apart(command, origin, name, context),
                 Job::Twin(twin) => start_twin(twin, origin, name, context),
@@ -473,12 +486,12 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
                 }
             }
         } else {
-            lacks_room |= context.sessions.room.is_tight();
+            lacks_headroom |= context.sessions.headroom.is_tight();
             continue;
         }
         turns.extend(context.read_queue.flows.get(&id).map(|flow| (flow.turn, id)));
     }
-    context.sessions.room.keep_for_waiting(lacks_room);
+    context.sessions.headroom.keep_for_waiting(lacks_headroom);
 }
 
 /// Whether the first read of a flow may begin, as far as its size goes. A large reply needs a turn
@@ -499,7 +512,7 @@ fn takes_permit(id: FlowId, context: &mut Context<'_>) -> bool {
         let rest = Step { class: Class::Rest, node: receiver };
         way.into_iter().filter(|_| moves).chain([rest]).collect()
     };
-    let permits = &mut context.peers.rooms.permits;
+    let permits = &mut context.peers.headrooms.permits;
     let next = if moves { Purpose::NextReply(receiver) } else { Purpose::NextResult(receiver) };
     let is_granted = permits.want(next, cost, steps, context.now.mono);
     if is_granted {
@@ -512,37 +525,37 @@ fn takes_permit(id: FlowId, context: &mut Context<'_>) -> bool {
 fn is_wanted(read: &Read, context: &Context<'_>) -> bool {
     let sessions = &*context.sessions;
     let Origin::Client(ticket) = read.origin else {
-        return read.cost <= sessions.room.small() || window(Way::of(read.origin), context) > 0;
+        return read.cost <= sessions.headroom.small() || window(Way::of(read.origin), context) > 0;
     };
-    let most = sessions.room.portion();
+    let max = sessions.headroom.portion();
     // A read that has got another reply must not hold up the later ones.
-    let has_room = |it: &Client| it.stashed_bytes() < most || it.has_answered(ticket.sequence);
+    let has_headroom = |it: &Client| it.stashed_bytes() < max || it.has_replied(ticket.sequence);
     // The empty reply before a write of ack level `all` waits for that of the write.
     sessions.is_first(ticket)
         || read.is_twin() && sessions.is_next(ticket)
-        || sessions.client(ticket.client).is_none_or(has_room)
+        || sessions.client(ticket.client).is_none_or(has_headroom)
 }
 
-fn has_room(read: &Read, held: Holding, context: &Context<'_>) -> bool {
+fn has_headroom(read: &Read, held: Holding, context: &Context<'_>) -> bool {
     let queue = &context.read_queue;
     let sessions = &context.sessions;
-    let room = &context.sessions.room;
+    let headroom = &context.sessions.headroom;
     let unknown = queue.unsized_reads.saturating_mul(context.config.limits.result_bytes);
     let frees_others = || match read.origin {
-        Origin::Client(ticket) if sessions.is_first(ticket) && !room.is_full() => {
-            held.unread < room.portion()
+        Origin::Client(ticket) if sessions.is_first(ticket) && !headroom.is_full() => {
+            held.unread < headroom.portion()
         }
         _ => false,
     };
     // Without unread replies, waiting would make no room.
-    let is_only_way = || held.replies + held.output <= 2 * room.portion() || frees_others();
+    let is_only_way = || held.replies + held.output <= 2 * headroom.portion() || frees_others();
     // No share has room for several replies of the largest size, so they go one by one.
-    let is_huge = |bytes: usize| bytes > room.share() / 4;
+    let is_huge = |bytes: usize| bytes > headroom.share() / 4;
     let running = queue.running.values().filter_map(|(_, reply)| *reply);
-    if read.reply.is_some_and(is_huge) && running.chain(context.lines.answers()).any(is_huge) {
+    if read.reply.is_some_and(is_huge) && running.chain(context.lines.replies()).any(is_huge) {
         return false;
     }
-    unknown < room.left() || (queue.running.is_empty() && is_only_way())
+    unknown < headroom.left() || (queue.running.is_empty() && is_only_way())
 }
 
 /// Counts the values that have changed since their reads began to wait. Refuses the reads whose old
@@ -556,10 +569,10 @@ pub(crate) fn shed_outdated<'s>(
     store_of: impl Fn(PartitionId) -> Option<&'s Store>,
     context: &mut Context<'_>,
 ) -> usize {
-    let most = 2 * context.sessions.room.portion();
+    let max = 2 * context.sessions.headroom.portion();
     let limits = &context.config.limits;
-    let free = context.peers.rooms.storable.unwrap_or(0) / u64::from(context.config.engines);
-    let most = [most, most.saturating_add(free as usize)];
+    let free = context.peers.headrooms.storable.unwrap_or(0) / u64::from(context.config.engines);
+    let max = [max, max.saturating_add(free as usize)];
     let mut counted = BTreeSet::new();
     let mut sums = [0; 2];
     let mut compared = 0;
@@ -575,7 +588,7 @@ pub(crate) fn shed_outdated<'s>(
                 let is_shared = read.is_twin() && matches!(identity, Identity::Version(_));
                 let own = if is_shared { read.cost + 2 * limits.page_bytes } else { bytes };
                 let value = (partition, identity, bytes);
-                if sums[kind] < most[kind] && counted.insert(value) {
+                if sums[kind] < max[kind] && counted.insert(value) {
                     sums[kind] += own.min(limits.result_bytes);
                 }
                 fits &= counted.contains(&value);
@@ -583,7 +596,7 @@ pub(crate) fn shed_outdated<'s>(
             refused.extend((!fits).then_some((*id, at)));
         }
     }
-    context.sessions.room.take(sums[0].saturating_sub(context.read_queue.outdated));
+    context.sessions.headroom.take(sums[0].saturating_sub(context.read_queue.outdated));
     [context.read_queue.outdated, context.read_queue.taken] = sums;
     for (id, at) in refused.into_iter().rev() {
         refuse(id, at, context);

@@ -14,7 +14,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::context::{Context, Origin};
-use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, EngineId, NodeId, PartitionId, Term};
 use crate::message::{self, Delivery, Fate, Memo, Message};
 use crate::resp::Proto;
 use crate::ring::Level;
@@ -115,7 +115,7 @@ impl Receipts {
 /// The leader.
 impl Context<'_> {
     /// Answers the PUBLISH whose message has just left for these subscribers of each node.
-    pub(crate) fn answer_publish(
+    pub(crate) fn reply_to_publish(
         &mut self,
         partition: PartitionId,
         origin: Origin,
@@ -123,7 +123,7 @@ impl Context<'_> {
     ) {
         if self.ring.level() < Level::RELEASE_0_8 {
             let all = subscribers.values().sum();
-            return self.answer(partition, origin, Proto::Resp2, |reply| reply.count(all));
+            return self.reply_to(partition, origin, Proto::Resp2, |reply| reply.count(all));
         }
         let shares = subscribers.iter().filter_map(|(node, count)| self.share_of(*node, *count));
         let shares = shares.collect();
@@ -186,7 +186,7 @@ impl Context<'_> {
                     self.skip_subscribers(share.node);
                 }
             }
-            self.answer(held.partition, held.origin, Proto::Resp2, |reply| reply.count(reached));
+            self.reply_to(held.partition, held.origin, Proto::Resp2, |reply| reply.count(reached));
         }
     }
 
@@ -199,7 +199,7 @@ impl Context<'_> {
                 && known < progress.awaited
             {
                 progress.asked = peer.published;
-                asks.push((node, Delivery::AskReceipt { life: self.life, number: peer.published }));
+                asks.push((node, Delivery::AskReceipt { boot: self.boot, number: peer.published }));
             }
         }
         for (node, ask) in asks {
@@ -241,23 +241,23 @@ impl Context<'_> {
     /// Takes a message about the delivery of those in channels.
     pub(crate) fn on_delivery(&mut self, from: NodeId, delivery: Delivery) {
         match delivery {
-            Delivery::AskReceipt { life, number } => self.on_ask_receipt(from, life, number),
-            Delivery::Delivered { life, number } => self.on_receipt(from, life, number),
+            Delivery::AskReceipt { boot, number } => self.on_ask_receipt(from, boot, number),
+            Delivery::Delivered { boot, number } => self.on_receipt(from, boot, number),
             Delivery::Skipped(node) => self.on_skipped(node),
         }
     }
 
-    fn on_ask_receipt(&mut self, from: NodeId, life: Life, number: u64) {
-        let Some(peer) = self.peers.peer_mut(from).filter(|it| it.life == life) else { return };
-        if peer.note_published(life, number) {
+    fn on_ask_receipt(&mut self, from: NodeId, boot: Boot, number: u64) {
+        let Some(peer) = self.peers.peer_mut(from).filter(|it| it.boot == boot) else { return };
+        if peer.note_published(boot, number) {
             self.on_lost_messages(from);
         }
         let round = self.receipts.engines.covering();
-        self.receipts.owed.push_back((round, from, Delivery::Delivered { life, number }));
+        self.receipts.owed.push_back((round, from, Delivery::Delivered { boot, number }));
     }
 
-    fn on_receipt(&mut self, from: NodeId, life: Life, number: u64) {
-        if let Some(progress) = self.receipts.nodes.get_mut(&from).filter(|_| life == self.life) {
+    fn on_receipt(&mut self, from: NodeId, boot: Boot, number: u64) {
+        if let Some(progress) = self.receipts.nodes.get_mut(&from).filter(|_| boot == self.boot) {
             progress.confirmed = progress.confirmed.max(number);
             progress.is_late &= progress.confirmed < progress.awaited;
         }

@@ -1,12 +1,12 @@
 //! Decides which forwarded commands a replica takes: a prefix of each attempt.
 
-use crate::ids::Life;
+use crate::ids::Boot;
 use crate::message::Sequence;
 
 /// The progress of the latest attempt of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
-    life: Life,
+    boot: Boot,
     attempt: u64,
     /// The place of the next command in the attempt.
     next: u64,
@@ -15,7 +15,7 @@ pub(crate) struct Receiver {
     refused: bool,
     /// The last write, if all unsettled ones before it came in this attempt.
     unbroken: Option<u64>,
-    /// The highest number of a write that was taken from this life, in any attempt.
+    /// The highest number of a write that was taken from this boot, in any attempt.
     highest: u64,
 }
 
@@ -32,13 +32,13 @@ pub(crate) enum Arrival {
 
 impl Receiver {
     /// A command has arrived, at this place of an attempt.
-    pub(crate) fn arrive(&mut self, attempt: (Life, u64), place: u64) -> Arrival {
-        if attempt < (self.life, self.attempt) {
+    pub(crate) fn arrive(&mut self, attempt: (Boot, u64), place: u64) -> Arrival {
+        if attempt < (self.boot, self.attempt) {
             return Arrival::Late;
         }
-        if attempt > (self.life, self.attempt) {
-            let highest = if attempt.0 == self.life { self.highest } else { 0 };
-            *self = Self { life: attempt.0, attempt: attempt.1, highest, ..Self::default() };
+        if attempt > (self.boot, self.attempt) {
+            let highest = if attempt.0 == self.boot { self.highest } else { 0 };
+            *self = Self { boot: attempt.0, attempt: attempt.1, highest, ..Self::default() };
         }
         if self.refused || place < self.next {
             return Arrival::Late;
@@ -51,13 +51,13 @@ impl Receiver {
     }
 
     /// Whether a command at this place of an attempt may have been taken before.
-    pub(crate) fn has_passed(&self, attempt: (Life, u64), place: u64) -> bool {
-        (attempt, place) < ((self.life, self.attempt), self.next)
+    pub(crate) fn has_passed(&self, attempt: (Boot, u64), place: u64) -> bool {
+        (attempt, place) < ((self.boot, self.attempt), self.next)
     }
 
     /// Whether this is the latest attempt, and has not ended.
-    pub(crate) fn is_taking(&self, attempt: (Life, u64)) -> bool {
-        attempt == (self.life, self.attempt) && !self.refused
+    pub(crate) fn is_taking(&self, attempt: (Boot, u64)) -> bool {
+        attempt == (self.boot, self.attempt) && !self.refused
     }
 
     pub(crate) fn take(&mut self, id: u64) {
@@ -67,7 +67,7 @@ impl Receiver {
 
     /// Whether this write, or a later one, was taken before.
     pub(crate) fn has_taken(&self, write: Sequence) -> bool {
-        write.life == self.life && write.number <= self.highest
+        write.boot == self.boot && write.number <= self.highest
     }
 
     /// Takes a write. Returns whether it will be applied if its entry is committed.
@@ -88,8 +88,8 @@ impl Receiver {
 mod tests {
     use super::*;
 
-    fn arrive(receiver: &mut Receiver, (life, attempt, place): (u64, u64, u64)) -> Arrival {
-        let arrival = receiver.arrive((Life(life), attempt), place);
+    fn arrive(receiver: &mut Receiver, (boot, attempt, place): (u64, u64, u64)) -> Arrival {
+        let arrival = receiver.arrive((Boot(boot), attempt), place);
         if arrival == Arrival::Next && place != 3 {
             receiver.take(10 + place);
         } else if arrival == Arrival::Next {

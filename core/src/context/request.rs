@@ -1,12 +1,12 @@
-//! A command for a partition, and the receiver of its answer.
+//! A command for a partition, and the receiver of its reply.
 
 use alloc::vec::Vec;
 
 use crate::command::spec::flag::READONLY;
 use crate::command::{Found, Queued, Scope, Spec};
 use crate::entry::Forwarded;
-use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
-use crate::message::{self, Answer, Fate, Manner, Ticket};
+use crate::ids::{Boot, ClientId, EngineId, Keyspace, NodeId, PartitionId};
+use crate::message::{self, Fate, ForwardReply, Manner, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Instant;
 
@@ -74,8 +74,8 @@ pub(crate) fn writes(spec: &Spec) -> bool {
     ) || spec.scope == Scope::Exec && !spec.has(READONLY)
 }
 
-/// Whether the answer to a write depends neither on its keys nor on its stamp.
-pub(crate) fn always_answers_ok(spec: &Spec, args: &Args<'_>) -> bool {
+/// Whether the reply to a write depends neither on its keys nor on its stamp.
+pub(crate) fn always_replies_ok(spec: &Spec, args: &Args<'_>) -> bool {
     // A very long time to live is refused only once the stamp is known.
     let modest = |at| args.at(at).len() < 12;
     let expires =
@@ -88,7 +88,7 @@ pub(crate) fn always_answers_ok(spec: &Spec, args: &Args<'_>) -> bool {
     }
 }
 
-/// The receiver of an answer.
+/// The receiver of a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// No receiver.
@@ -98,22 +98,22 @@ pub(crate) enum Origin {
     /// A client of another engine of this node.
     Engine(EngineId, Ticket),
     /// Another node, which forwarded the command.
-    Peer { node: NodeId, life: Life, attempt: u64, id: u64 },
+    Peer { node: NodeId, boot: Boot, attempt: u64, id: u64 },
 }
 
 impl Origin {
-    /// The reply to a command as [`super::Context::answer_long`] takes it.
+    /// The reply to a command as [`super::Context::reply_to_long`] takes it.
     pub(crate) fn prepare(self, partition: PartitionId, reply: Vec<u8>, found: Found) -> Vec<u8> {
-        let Self::Peer { life, attempt, id, .. } = self else { return reply };
+        let Self::Peer { boot, attempt, id, .. } = self else { return reply };
         let fate = Fate::Done;
         let leader = None;
         let bytes = &[];
-        let term = Answer::term_of_lookups(found.hits, found.misses);
-        let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-        message::frame_answer(&answer, reply)
+        let term = ForwardReply::term_of_lookups(found.hits, found.misses);
+        let response = ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes };
+        message::frame_reply(&response, reply)
     }
 
-    /// The client that waits for the answer, if it is connected to this node.
+    /// The client that waits for the reply, if it is connected to this node.
     pub(crate) fn client(self) -> Option<Caller> {
         match self {
             Self::Client(ticket) => Some((None, ticket.client, ticket.generation)),

@@ -10,8 +10,9 @@ use crate::store::{Grain, Sampling, Store};
 /// The keys that a step may always visit, even while the heap is critical.
 const SMALL_STEP: usize = 100;
 
-/// The count and prefix of `SCAN cursor SAMPLE count prefix`, which only doors may send. Logs never
-/// run this form, and earlier releases reply with a syntax error, so it needs no feature level.
+/// The count and prefix of `SCAN cursor SAMPLE count prefix`, which only listeners may send. Logs
+/// never run this form, and earlier releases reply with a syntax error, so it needs no feature
+/// level.
 pub(crate) fn sample_options<'a>(args: &Args<'a>) -> Option<(u64, &'a [u8])> {
     (args.len() == 5 && args.at(2) == b"SAMPLE").then_some(())?;
     let count = parse_integer(args.at(3)).filter(|count| *count > 0)?;
@@ -21,7 +22,7 @@ pub(crate) fn sample_options<'a>(args: &Args<'a>) -> Option<(u64, &'a [u8])> {
 /// The most keys that a step visits, whatever its COUNT. Scripts and transactions have no such
 /// limit, because a log must replay the same on every node.
 pub(crate) fn longest_step(context: &Context<'_>) -> usize {
-    if context.books.heap().is_critical() {
+    if context.accounts.heap().is_critical() {
         return SMALL_STEP;
     }
     context.config.limits.steps.max(SMALL_STEP)

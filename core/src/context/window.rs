@@ -1,10 +1,10 @@
 //! How many bytes background work may have on their way: imports of a resharding, pages of a
-//! backup, and pieces of a comparison.
+//! backup, and chunks of a comparison.
 //!
 //! A fixed window is too small between regions, or makes clients wait behind it on a thin link. So
 //! a window follows the rate of delivery and the shortest round trip, as in BBR (Cardwell and
 //! others, *BBR: congestion-based congestion control*, 2016). It begins empty, and grows with each
-//! round trip until bytes begin to wait. Its user sends one piece at a time even if it is empty.
+//! round trip until bytes begin to wait. Its user sends one chunk at a time even if it is empty.
 //!
 //! **Invariant: a window holds what arrives within the shortest round trip and a bounded delay, and
 //! at most half of the bytes that may wait for a node.**
@@ -72,15 +72,15 @@ impl Window {
     /// Its size, in bytes.
     pub(crate) fn bytes(&self, context: &Context<'_>) -> usize {
         let bytes = self.estimate(context.now.mono).map_or(0, |estimate| estimate.bytes);
-        bytes.min(most_bytes(context) as u64) as usize
+        bytes.min(max_bytes(context) as u64) as usize
     }
 
-    /// Its size, in pieces of some bytes: at least one.
-    pub(crate) fn pieces(&self, each: usize, context: &Context<'_>) -> usize {
+    /// Its size, in chunks of some bytes: at least one.
+    pub(crate) fn chunks(&self, each: usize, context: &Context<'_>) -> usize {
         self.bytes(context).div_ceil(each.max(1)).max(1)
     }
 
-    /// When a question of this turn is repeated, unless its answer has come.
+    /// When a question of this turn is repeated, unless its reply has come.
     pub(crate) fn resend_at(&self, context: &Context<'_>) -> Instant {
         let usual = context.config.timing.resend_every;
         let way = self.estimate.map_or(Span(0), |estimate| estimate.shortest.min(usual));
@@ -93,7 +93,7 @@ impl Window {
 }
 
 /// The bytes that all windows of one resharding or backup may hold together.
-pub(crate) fn most_bytes(context: &Context<'_>) -> usize {
+pub(crate) fn max_bytes(context: &Context<'_>) -> usize {
     context.peer_bytes() / 2
 }
 
@@ -107,9 +107,9 @@ mod tests {
 
     use super::*;
 
-    const PIECE: u64 = 64 << 10;
+    const CHUNK: u64 = 64 << 10;
 
-    /// Sends pieces over a link for 9 s. Returns the share of the link that they have used, in
+    /// Sends chunks over a link for 9 s. Returns the share of the link that they have used, in
     /// percent, and their longest round trip, in milliseconds.
     fn send(round_trip: Span, bytes_a_ms: u64) -> (u64, u64) {
         let mut window = Window::default();
@@ -119,13 +119,13 @@ mod tests {
         let mut longest = Span(0);
         while now.0 < Span::millis(9_000).0 {
             let bytes = window.estimate(now).map_or(0, |estimate| estimate.bytes);
-            while flying.is_empty() || flying.len() as u64 * PIECE < bytes {
-                free_at = free_at.max(now).plus(Span(Span::millis(PIECE).0 / bytes_a_ms));
+            while flying.is_empty() || flying.len() as u64 * CHUNK < bytes {
+                free_at = free_at.max(now).plus(Span(Span::millis(CHUNK).0 / bytes_a_ms));
                 flying.push_back((window.depart(now), free_at.plus(round_trip)));
             }
             let departure;
             (departure, now) = flying.pop_front().expect("one is always on its way");
-            window.arrive(departure, PIECE as usize, now);
+            window.arrive(departure, CHUNK as usize, now);
             longest = longest.max(now.since(departure.at));
         }
         (window.delivered / bytes_a_ms / 90, longest.as_millis())
@@ -134,9 +134,9 @@ mod tests {
     #[test]
     fn a_window_fills_its_link_and_keeps_the_queue_short() {
         // Milliseconds of a round trip, bytes in a millisecond, and the longest round trip.
-        for (round_trip, speed, most) in [(70, 125_000, 220), (1, 125_000, 6), (70, 1_250, 380)] {
+        for (round_trip, speed, max) in [(70, 125_000, 220), (1, 125_000, 6), (70, 1_250, 380)] {
             let (used, longest) = send(Span::millis(round_trip), speed);
-            assert!(used >= 90 && longest <= most, "{round_trip} ms: {used} %, {longest} ms");
+            assert!(used >= 90 && longest <= max, "{round_trip} ms: {used} %, {longest} ms");
         }
     }
 }

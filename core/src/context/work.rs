@@ -4,11 +4,11 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
-use crate::command::{Draft, LongCall, LongCommand, LongPiece, LongResult};
+use crate::command::{Draft, LongCall, LongCommand, LongResult, LongWriteSet};
 use crate::context::{Context, Origin, read_queue};
 use crate::crdt::WriteApart;
 use crate::ids::{ClientId, NodeId, PartitionId};
-use crate::message::{Answer, Fragment, Opening, Ticket, open_answer};
+use crate::message::{ForwardReply, Fragment, Opening, Ticket, open_reply};
 use crate::outputs::{Pool, Work, WorkDone};
 use crate::ring::Change;
 use crate::session::LOST;
@@ -22,22 +22,22 @@ const FREED_AT_ONCE: usize = 4 << 20;
 pub(crate) enum Done {
     /// A command of a partition has run.
     Command { partition: PartitionId, number: u64, result: Box<LongResult> },
-    /// A piece of a transaction across partitions has run, and has visited this many items.
-    Piece { partition: PartitionId, number: u64, piece: Box<LongPiece>, visited: usize },
+    /// A write set of a transaction across partitions has run, and has visited this many items.
+    WriteSet { partition: PartitionId, number: u64, write_set: Box<LongWriteSet>, visited: usize },
     /// A long call of a script or transaction has run. `None`: a script has its permit.
     Call { partition: PartitionId, number: u64, call: Option<Box<LongCall>> },
     /// A script that only reads has this room for its reply. `None`: it is refused.
-    Room { partition: PartitionId, number: u64, bytes: Option<usize> },
+    Headroom { partition: PartitionId, number: u64, bytes: Option<usize> },
     /// Calls of a draft have run.
     Draft { partition: PartitionId, number: u64, draft: Box<Draft> },
     /// A command of an eventual write has run.
     EventualWrite { partition: PartitionId, write: Box<WriteApart> },
     /// The twin of a write has built its reply.
     Twin { name: (PartitionId, u64), origin: Origin, bytes: Vec<u8> },
-    /// Another engine of this node has the answer for a client here.
-    Answer { ticket: Ticket, bytes: Vec<u8> },
-    /// The long answer of another node is decoded.
-    Opened { opening: Opening, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
+    /// Another engine of this node has the reply for a client here.
+    ForwardReply { ticket: Ticket, bytes: Vec<u8> },
+    /// The long reply of another node is decoded.
+    Opened { opening: Opening, reply: Result<(ForwardReply<'static>, Vec<u8>), Malformed> },
     /// The planner has a plan, or nothing to do.
     Plan(Option<Change>),
     /// Memory is freed.
@@ -47,7 +47,7 @@ pub(crate) enum Done {
 impl WorkDone {
     /// A result in [`crate::Outputs::passed`] as bytes. `None` for the result of [`Work`].
     pub fn encode_passed(&self) -> Option<Vec<u8>> {
-        let Done::Answer { ticket, bytes } = self.peek()? else { return None };
+        let Done::ForwardReply { ticket, bytes } = self.peek()? else { return None };
         let mut encoded = Vec::new();
         put_u32(&mut encoded, ticket.client.0);
         put_u32(&mut encoded, ticket.generation);
@@ -68,11 +68,11 @@ impl WorkDone {
         };
         let bytes = reader.bytes()?.to_vec();
         reader.end()?;
-        Ok(Self::new(Done::Answer { ticket, bytes }))
+        Ok(Self::new(Done::ForwardReply { ticket, bytes }))
     }
 }
 
-/// Lets another thread run a command and prepare the answer. The result bears `name`. A read waits
+/// Lets another thread run a command and prepare the reply. The result bears `name`. A read waits
 /// until its reply has room, unless it borrows a keyspace: the writes there would wait too.
 pub(crate) fn command_apart(
     command: Box<LongCommand>,
@@ -83,7 +83,7 @@ pub(crate) fn command_apart(
     if command.pool() == Pool::SlowQueries {
         context.read_queue.slow_query.begin(name);
     }
-    if origin == Origin::None || command.borrows() || !context.sessions.room.is_limited() {
+    if origin == Origin::None || command.borrows() || !context.sessions.headroom.is_limited() {
         start_apart(command, origin, name, context);
     } else {
         read_queue::push(command, origin, name, context);
@@ -108,7 +108,7 @@ pub(super) fn recall_script(
     bytes: Option<usize>,
     context: &mut Context<'_>,
 ) {
-    context.out.work.push(Work::new(move || Done::Room { partition, number, bytes }));
+    context.out.work.push(Work::new(move || Done::Headroom { partition, number, bytes }));
 }
 
 /// Lets another thread run a command now.
@@ -148,30 +148,39 @@ pub(super) fn start_twin(
 
 impl Context<'_> {
     /// Takes the result of [`start_twin`].
-    pub(crate) fn answer_twin(&mut self, name: (PartitionId, u64), origin: Origin, bytes: Vec<u8>) {
+    pub(crate) fn reply_to_twin(
+        &mut self,
+        name: (PartitionId, u64),
+        origin: Origin,
+        bytes: Vec<u8>,
+    ) {
         self.read_queue.end(name);
-        self.answer_long(origin, bytes);
+        self.reply_to_long(origin, bytes);
     }
 
-    /// Takes a piece of a long message. Returns its frame once that is complete.
-    pub(crate) fn take_piece(&mut self, from: NodeId, piece: &Fragment<'_>) -> Option<Vec<u8>> {
-        if piece.from == 0 {
-            self.lines.make_room(from, piece, self.link_share());
+    /// Takes a fragment of a long message. Returns its frame once that is complete.
+    pub(crate) fn take_fragment(
+        &mut self,
+        from: NodeId,
+        fragment: &Fragment<'_>,
+    ) -> Option<Vec<u8>> {
+        if fragment.from == 0 {
+            self.lines.make_room(from, fragment, self.link_share());
         }
-        self.lines.arrive(from, piece, self.now.mono)
+        self.lines.arrive(from, fragment, self.now.mono)
     }
 
-    /// A heartbeat shows that a node could send pieces. Frees the large frames that get none.
+    /// A heartbeat shows that a node could send fragments. Frees the large frames that get none.
     pub(crate) fn drop_abandoned_frames(&mut self, from: NodeId) {
-        let since = Instant(self.now.mono.0.saturating_sub(self.config.timing.patience.0));
+        let since = Instant(self.now.mono.0.saturating_sub(self.config.timing.request_timeout.0));
         self.lines.drop_abandoned(from, since, self.link_share());
     }
 }
 
-/// Lets another thread decode a long answer.
+/// Lets another thread decode a long reply.
 pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>) {
     let opening = context.lines.begin_opening(from, &frame, context.now.mono);
-    let open = move || Done::Opened { opening, answer: open_answer(frame) };
+    let open = move || Done::Opened { opening, reply: open_reply(frame) };
     context.out.work.push(Work::new(open));
 }
 

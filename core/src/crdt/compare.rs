@@ -1,4 +1,4 @@
-//! Comparisons (R11). The receiver asks for the pieces, and the source keeps no state.
+//! Comparisons (R11). The receiver asks for the chunks, and the source keeps no state.
 //!
 //! | a request | content |
 //! |---|---|
@@ -7,14 +7,14 @@
 //! | 1 + 10 n | the ranges before it that have records, at most 64: number (2) and sum (8) |
 //! | rest | `seen`, or a part of it |
 //!
-//! | a piece | content |
+//! | a chunk | content |
 //! |---|---|
 //! | 1 + 17 + 17 | the version, and the positions at which it begins and ends |
 //! | 2 | for each range that differs: its number |
 //! | 4 + 8 n | the hashes of the dots of its records that the receiver has seen |
 //! | 4 + n | deltas with its other records, and with the deadlines that cover those (R21) |
 //!
-//! The first and the last range of a piece may be incomplete. Empty ranges cost nothing, so small
+//! The first and the last range of a chunk may be incomplete. Empty ranges cost nothing, so small
 //! replicas need one request.
 
 use alloc::collections::BTreeSet;
@@ -38,14 +38,14 @@ use crate::rope::Rope;
 /// The most sums in a request.
 const SUMS: usize = 64;
 /// A request has at most this many runs of `seen`, besides the first run of each actor.
-pub(super) const RUNS_MOST: Size = Size::new(256, 1);
-/// The receiver visits at most this many records more than a piece lists: about a millisecond.
-pub(super) const UNLISTED_MOST: Size = Size::new(1024, 2);
+pub(super) const MAX_RUNS: Size = Size::new(256, 1);
+/// The receiver visits at most this many records more than a chunk lists: about a millisecond.
+pub(super) const MAX_UNLISTED: Size = Size::new(1024, 2);
 
-/// What a piece has done.
+/// What a chunk has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Taken {
-    /// Where the comparison goes on; `None` after the last piece.
+    /// Where the comparison goes on; `None` after the last chunk.
     pub next: Option<Position>,
     /// Records that were new.
     pub added: u64,
@@ -53,12 +53,12 @@ pub struct Taken {
     pub removed: u64,
 }
 
-/// Appends the request for the first piece of a span, which ends with a range.
+/// Appends the request for the first chunk of a span, which ends with a range.
 pub(super) fn ask(
     shelf: &Shelf,
     seen: &Seen,
     span: Range<Position>,
-    most_runs: usize,
+    max_runs: usize,
     out: &mut Vec<u8>,
 ) {
     let at = span.start;
@@ -80,7 +80,7 @@ pub(super) fn ask(
     let mut later = 0;
     for (first, last) in seen.runs() {
         later += usize::from(first.sequence > 1);
-        if first.sequence == 1 || later <= most_runs {
+        if first.sequence == 1 || later <= max_runs {
             part.insert_run(first, last);
         }
     }
@@ -129,34 +129,34 @@ impl Request {
     }
 }
 
-/// The piece that answers a request. It has about `most` bytes, and at least one cell.
-pub(super) fn answer(state: &State, request: &[u8], most: usize) -> Result<Rope, Malformed> {
+/// The chunk that answers a request. It has about `max` bytes, and at least one cell.
+pub(super) fn reply(state: &State, request: &[u8], max: usize) -> Result<Rope, Malformed> {
     let request = Request::decode(request)?;
     let mut lists = Rope::default();
     let mut end = request.span.end;
     for range in request.differences(&state.shelf) {
         let span = Position::within(&request.span, range);
-        let reached = list(state, span.clone(), &request.seen, most, &mut lists);
-        if reached < span.end || lists.len() >= most {
+        let reached = list(state, span.clone(), &request.seen, max, &mut lists);
+        if reached < span.end || lists.len() >= max {
             end = reached;
             break;
         }
     }
-    let mut piece = Rope::default();
-    put_u8(piece.tail(), VERSION);
-    request.span.start.put(piece.tail());
-    end.put(piece.tail());
-    piece.append(&lists);
-    Ok(piece)
+    let mut chunk = Rope::default();
+    put_u8(chunk.tail(), VERSION);
+    request.span.start.put(chunk.tail());
+    end.put(chunk.tail());
+    chunk.append(&lists);
+    Ok(chunk)
 }
 
-/// Appends the list of a span within one range, until `lists` has `most` bytes. Returns how far the
+/// Appends the list of a span within one range, until `lists` has `max` bytes. Returns how far the
 /// list goes.
 fn list(
     state: &State,
     span: Range<Position>,
     seen: &Seen,
-    most: usize,
+    max: usize,
     lists: &mut Rope,
 ) -> Position {
     let shared = lists.len() - lists.tail().len();
@@ -183,7 +183,7 @@ fn list(
             deltas.append(&unknown);
             put_deadlines(shelf, (cell, records), seen, &mut covering, deltas.tail());
         }
-        shared + out.len() + deltas.len() < most
+        shared + out.len() + deltas.len() < max
     });
     let hashes = out.len() - start;
     patch_u32(out, start - 4, hashes as u32);
@@ -217,12 +217,12 @@ fn put_deadlines(
     }
 }
 
-/// The position at which a piece begins.
-pub(crate) fn start_of_piece(piece: &[u8]) -> Result<Position, Malformed> {
-    Position::take(&mut Reader::new(piece.get(1..).ok_or(Malformed)?))
+/// The position at which a chunk begins.
+pub(crate) fn start_of_chunk(chunk: &[u8]) -> Result<Position, Malformed> {
+    Position::take(&mut Reader::new(chunk.get(1..).ok_or(Malformed)?))
 }
 
-/// The records in which some ranges differ: one piece of a comparison. Every byte is checked.
+/// The records in which some ranges differ: one chunk of a comparison. Every byte is checked.
 pub(super) struct Diff<'a> {
     span: Range<Position>,
     lists: Vec<List<'a>>,
@@ -230,7 +230,7 @@ pub(super) struct Diff<'a> {
     skipped: BTreeSet<Key<'a>>,
 }
 
-/// All records that the source has within one range of a piece.
+/// All records that the source has within one range of a chunk.
 struct List<'a> {
     span: Range<Position>,
     hashes: &'a [[u8; 8]],
@@ -279,7 +279,7 @@ impl<'a> Diff<'a> {
         &self,
         state: &mut State,
         summary: &Seen,
-        most_unlisted: usize,
+        max_unlisted: usize,
         entry: &mut Vec<u8>,
         prepare: impl FnOnce(&mut State, &[u8], Deltas<'_>) -> bool,
     ) -> Taken {
@@ -287,12 +287,12 @@ impl<'a> Diff<'a> {
         Entry::begin_repair(entry);
         let deltas = entry.len();
         let mut end = self.span.end;
-        let mut room = most_unlisted;
+        let mut headroom = max_unlisted;
         let mut removed = 0;
         for list in &self.lists {
-            let reached = list.find_removed(state, summary, &mut room, &mut removed, entry);
+            let reached = list.find_removed(state, summary, &mut headroom, &mut removed, entry);
             entry.extend_from_slice(list.deltas.bytes());
-            if reached < list.span.end || room == 0 {
+            if reached < list.span.end || headroom == 0 {
                 end = reached;
                 break;
             }
@@ -323,12 +323,12 @@ impl<'a> Diff<'a> {
 
 impl List<'_> {
     /// Appends deltas that remove the records that the source has seen and does not list, and
-    /// `counts` them. Stops once it has met `room` unlisted ones. Returns how far it has come.
+    /// `counts` them. Stops once it has met `headroom` unlisted ones. Returns how far it has come.
     fn find_removed(
         &self,
         state: &State,
         summary: &Seen,
-        room: &mut usize,
+        headroom: &mut usize,
         count: &mut u64,
         out: &mut Vec<u8>,
     ) -> Position {
@@ -344,7 +344,7 @@ impl List<'_> {
                 if listed.binary_search(&hash(dot)).is_ok() {
                     continue;
                 }
-                *room = room.saturating_sub(1);
+                *headroom = headroom.saturating_sub(1);
                 if summary.contains(dot) {
                     dot.put(&mut dots);
                     *count += 1;
@@ -353,7 +353,7 @@ impl List<'_> {
             if !dots.is_empty() {
                 Delta { cell, removed: Dots(&dots), added: Records::default() }.put(out);
             }
-            *room > 0
+            *headroom > 0
         })
     }
 }

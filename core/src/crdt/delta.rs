@@ -1,4 +1,4 @@
-//! A delta is the change of one cell. Batches, pieces and log entries consist of deltas.
+//! A delta is the change of one cell. Batches, chunks and log entries consist of deltas.
 //!
 //! | bytes | content |
 //! |---|---|

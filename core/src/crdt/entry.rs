@@ -5,7 +5,7 @@
 //! | kind | the rest |
 //! |---|---|
 //! | 0: a batch | actor, first and last sequence number (8 bytes each), then deltas |
-//! | 1: the changes of a piece | deltas |
+//! | 1: the changes of a chunk | deltas |
 //! | 2: a merged summary | its `seen` |
 
 use alloc::borrow::Cow;
@@ -17,7 +17,7 @@ use crate::crdt::record::{Cell, Content, Rank, Records, put_length};
 use crate::dots::{Actor, Dot, Seen};
 use crate::time::Stamp;
 
-/// The version of entries, requests, pieces and snapshots.
+/// The version of entries, requests, chunks and snapshots.
 pub(super) const VERSION: u8 = 1;
 
 const BATCH: u8 = 0;
@@ -49,7 +49,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Appends the beginning of the changes of a piece. Deltas follow.
+    /// Appends the beginning of the changes of a chunk. Deltas follow.
     pub(super) fn begin_repair(out: &mut Vec<u8>) {
         out.extend_from_slice(&[VERSION, REPAIR]);
     }
@@ -93,7 +93,7 @@ fn take_header(reader: &mut Reader<'_>) -> Result<(Dot, u64), Malformed> {
     let kind = reader.take(2)?;
     let first = Dot::take(reader)?;
     let last = reader.u64()?;
-    let is_sound = kind == [VERSION, BATCH] && (first.sequence..=Dot::MOST).contains(&last);
+    let is_sound = kind == [VERSION, BATCH] && (first.sequence..=Dot::MAX).contains(&last);
     if is_sound { Ok((first, last)) } else { Err(Malformed) }
 }
 
@@ -174,21 +174,21 @@ impl OpenBatch {
         Records(&self.bytes[start..])
     }
 
-    /// Passes the deltas on as batches of about `most` bytes. Returns the run of all their dots.
-    pub(super) fn close(&mut self, most: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) -> (Dot, u64) {
+    /// Passes the deltas on as batches of about `max` bytes. Returns the run of all their dots.
+    pub(super) fn close(&mut self, max: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) -> (Dot, u64) {
         assert!(!self.is_empty(), "a batch has a delta");
         self.allow_cut();
         let run = (self.first, self.next - 1);
         let mut start = 0;
         for (at, &(end, last)) in self.cuts.iter().enumerate() {
-            if self.cuts.get(at + 1).is_some_and(|next| next.0 - start <= most) {
+            if self.cuts.get(at + 1).is_some_and(|next| next.0 - start <= max) {
                 continue;
             }
             // The header overwrites the end of the batch before, which is passed on already.
             let numbers = [self.first.actor.0, self.first.sequence, last].map(u64::to_le_bytes);
             self.bytes[start..start + 2].copy_from_slice(&[VERSION, BATCH]);
             self.bytes[start + 2..start + HEADER].copy_from_slice(numbers.as_flattened());
-            if end == self.bytes.len() && (end - start) / 2 > most.max(start) {
+            if end == self.bytes.len() && (end - start) / 2 > max.max(start) {
                 let mut long = core::mem::replace(&mut self.bytes, alloc::vec![0; HEADER]);
                 long.drain(..start);
                 each(Cow::Owned(long));

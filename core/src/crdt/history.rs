@@ -10,7 +10,7 @@ use crate::dots::{Actor, Dot, Seen};
 #[derive(Debug)]
 pub(super) struct History {
     seen: Seen,
-    /// A piece brings records whose dots enter `seen` only when the comparison ends. These are the
+    /// A chunk brings records whose dots enter `seen` only when the comparison ends. These are the
     /// lowest and the highest such sequence number of each actor.
     ahead: BTreeMap<Actor, (u64, u64)>,
 }

@@ -39,7 +39,7 @@ pub(super) struct LongWrite {
 pub(super) struct Progress {
     /// The number of these commands, and the bytes of their replies.
     pub(super) place: usize,
-    pub(super) answered: usize,
+    pub(super) replied: usize,
     pub(super) reply: Bound,
     pub(super) budget: SavedBudget,
 }
@@ -115,14 +115,14 @@ impl Progress {
         let mut bytes = Vec::new();
         let reply = &mut self.reply.resume(&mut bytes);
         reply.set_proto(proto);
-        if command.runs_after(self.answered, reply) {
+        if command.runs_after(self.replied, reply) {
             let mut budget = self.budget.resume();
             run((command, self.place), target, applying, &mut budget, reply)?;
             self.budget = budget.save();
         }
         self.reply = reply.bound();
         self.place += 1;
-        self.answered += bytes.len();
+        self.replied += bytes.len();
         Ok(bytes)
     }
 }

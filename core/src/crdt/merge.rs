@@ -1,4 +1,4 @@
-//! How a replica takes the changes of others: batches, pieces, summaries, and its own log.
+//! How a replica takes the changes of others: batches, chunks, summaries, and its own log.
 //!
 //! A merge can make the replica write. The removals of orphans (R21) belong into the log before
 //! the entry of the merge, and the tombstones for lost floors (R20) behind it.
@@ -24,11 +24,11 @@ pub(crate) struct Receiving {
     pub(crate) now: Option<WallTime>,
     /// Whether the replica is about to learn of writes that it has missed.
     pub(crate) lags: bool,
-    /// Whether the node has no memory for the data of a piece (R19).
+    /// Whether the node has no memory for the data of a chunk (R19).
     pub(crate) is_full: bool,
 }
 
-/// A batch or piece that waits until its orphans are gone. Nothing else changes records meanwhile.
+/// A batch or chunk that waits until its orphans are gone. Nothing else changes records meanwhile.
 #[derive(Debug)]
 pub(super) struct LongMerge {
     orphans: Orphans,
@@ -91,12 +91,12 @@ impl Crdt {
         !self.is_merging()
     }
 
-    /// Whether a batch or piece waits for [`Crdt::resume_merge`].
+    /// Whether a batch or chunk waits for [`Crdt::resume_merge`].
     pub(crate) fn is_merging(&self) -> bool {
         self.merge.is_some()
     }
 
-    /// Removes the next orphans of that batch or piece, into the open batch. After the last one, it
+    /// Removes the next orphans of that batch or chunk, into the open batch. After the last one, it
     /// applies the entry, and returns it if it belongs into the log.
     pub(crate) fn resume_merge(&mut self) -> Option<Vec<u8>> {
         let Self { state, batch, removed, merge, .. } = self;
@@ -132,58 +132,58 @@ impl Crdt {
         self.state.history.add_run(first, last) | effect.changed
     }
 
-    /// Appends the request for the piece at a position.
+    /// Appends the request for the chunk at a position.
     pub fn ask(&self, at: &Position, out: &mut Vec<u8>) {
         self.ask_within(*at..Position::END, out);
     }
 
-    /// The same for a piece that ends within a span.
+    /// The same for a chunk that ends within a span.
     pub(crate) fn ask_within(&self, span: core::ops::Range<Position>, out: &mut Vec<u8>) {
-        compare::ask(&self.state.shelf, self.seen(), span, self.most_runs, out);
+        compare::ask(&self.state.shelf, self.seen(), span, self.max_runs, out);
     }
 
-    /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.
-    pub fn piece(&self, ask: &[u8], most_bytes: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
-        self.share_piece(ask, most_bytes).map(|piece| piece.copy_to(out))
+    /// Appends the chunk that answers a request. It ends with the cell that reaches `max_bytes`.
+    pub fn chunk(&self, ask: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
+        self.share_chunk(ask, max_bytes).map(|chunk| chunk.copy_to(out))
     }
 
     /// The same without a copy of long strings.
-    pub(crate) fn share_piece(&self, ask: &[u8], most_bytes: usize) -> Result<Rope, Malformed> {
-        compare::answer(&self.state, ask, most_bytes)
+    pub(crate) fn share_chunk(&self, ask: &[u8], max_bytes: usize) -> Result<Rope, Malformed> {
+        compare::reply(&self.state, ask, max_bytes)
     }
 
-    /// Takes the piece that answers the request at a position (R11). `summary` is what the source
+    /// Takes the chunk that answers the request at a position (R11). `summary` is what the source
     /// had seen before the comparison. Appends an entry for the log if anything has changed. An
-    /// error changes nothing, and neither does a piece of another position, which gives `None`.
-    pub fn take_piece(
+    /// error changes nothing, and neither does a chunk of another position, which gives `None`.
+    pub fn take_chunk(
         &mut self,
         at: &Position,
-        piece: &[u8],
+        chunk: &[u8],
         summary: &Seen,
         entry: &mut Vec<u8>,
     ) -> Result<Option<Taken>, Malformed> {
-        let taken = self.receive_piece(at, piece, summary, Receiving::default(), entry)?;
+        let taken = self.receive_chunk(at, chunk, summary, Receiving::default(), entry)?;
         Ok(taken.map(|(taken, _)| taken))
     }
 
     /// The same, but first removes orphans, into the open batch. Also says if it left data out.
-    pub(crate) fn receive_piece(
+    pub(crate) fn receive_chunk(
         &mut self,
         at: &Position,
-        piece: &[u8],
+        chunk: &[u8],
         summary: &Seen,
         receiving: Receiving,
         entry: &mut Vec<u8>,
     ) -> Result<Option<(Taken, bool)>, Malformed> {
-        let mut piece = Diff::decode(piece)?;
-        if piece.start() != *at {
+        let mut chunk = Diff::decode(chunk)?;
+        if chunk.start() != *at {
             return Ok(None);
         }
         self.finish_change();
         assert!(!self.is_merging(), "one merge ends before the next begins");
-        let has_skipped = receiving.is_full && piece.skip_data();
-        let Self { state, batch, removed, merge, most_unlisted, .. } = self;
-        let taken = piece.apply(state, summary, *most_unlisted, entry, |state, entry, deltas| {
+        let has_skipped = receiving.is_full && chunk.skip_data();
+        let Self { state, batch, removed, merge, max_unlisted, .. } = self;
+        let taken = chunk.apply(state, summary, *max_unlisted, entry, |state, entry, deltas| {
             let Some(now) = receiving.now else { return true };
             let arrival = Arrival { deltas, summary: Some(summary), now };
             let orphans = Orphans::find(state, arrival);

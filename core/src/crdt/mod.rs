@@ -27,7 +27,7 @@
 //! | R8 | A cell shows its highest value, plus the slots and the deadline above it. | `view` |
 //! | R9 | A write removes what it replaces. A key that shows nothing loses its records first. | `write` |
 //! | R11 | A comparison lists the ranges whose sums differ, piece by piece. | `compare` |
-//! | R12 | After the last piece, the `seen` of the summary is added. | `merge` |
+//! | R12 | After the last chunk, the `seen` of the summary is added. | `merge` |
 //! | R14 | A sweep removes what has ended, and old tombstones that all peers have. | `sweep` |
 //! | R17 | A snapshot has the records and `seen` of one moment. | `snapshot` |
 //! | R18 | An eviction leaves a tombstone no later than just above the key. | `write` |
@@ -80,7 +80,7 @@ use core::cell::Cell;
 use core::ops::Range;
 
 pub use compare::Taken;
-pub(crate) use compare::start_of_piece;
+pub(crate) use compare::start_of_chunk;
 pub(crate) use entry::actor_of_batch;
 pub(crate) use entry::batch_stores;
 pub use inspect::{BatchView, RecordContent, RecordView};
@@ -147,7 +147,7 @@ pub enum Verified {
 /// The records of a replica, their view, and its writes since the last batch.
 ///
 /// Entries must reach the log in the order in which their changes were made. So the caller closes
-/// the open batch before it takes a batch or a piece.
+/// the open batch before it takes a batch or a chunk.
 #[derive(Debug)]
 pub struct Crdt {
     state: State,
@@ -164,8 +164,8 @@ pub struct Crdt {
     verifying: usize,
     /// The steps of freeing memory in a turn.
     freed_pages: usize,
-    most_runs: usize,
-    most_unlisted: usize,
+    max_runs: usize,
+    max_unlisted: usize,
     last_eviction: Range<Dot>,
     cleanups: u64,
 }
@@ -219,8 +219,8 @@ impl Crdt {
             removed,
             verifying: 0,
             freed_pages,
-            most_runs: compare::RUNS_MOST.within(limits),
-            most_unlisted: compare::UNLISTED_MOST.within(limits),
+            max_runs: compare::MAX_RUNS.within(limits),
+            max_unlisted: compare::MAX_UNLISTED.within(limits),
             last_eviction,
             cleanups: 0,
         }
@@ -333,17 +333,17 @@ impl Crdt {
         &mut self,
         write: &Queued<'_>,
         at: Writing<'_>,
-        room: Grant,
+        headroom: Grant,
         reply: &mut Bounded<'_>,
     ) {
-        self.write_with(write, at, room, reply);
+        self.write_with(write, at, headroom, reply);
     }
 
     fn write_with(
         &mut self,
         write: &Queued<'_>,
         at: Writing<'_>,
-        room: Grant,
+        headroom: Grant,
         reply: &mut Reply<'_>,
     ) {
         let open_before = self.open_bytes();
@@ -357,7 +357,7 @@ impl Crdt {
         let Writing { now, keyspaces, .. } = at;
         let mut cells = 0;
         // Peers get the result and not the command, so the bound of this node holds.
-        let mut budget = Budget::new(reply.most(), room);
+        let mut budget = Budget::new(reply.max(), headroom);
         self.noted.now = now;
         self.noted.keyspaces = keyspaces;
         let mut place = 0;
@@ -382,9 +382,8 @@ impl Crdt {
         let copied = items_for(write.args.bytes_len().max(added));
         at.visited.set(at.visited.get() + cells.max(1) + copied);
         if done.is_err() {
-            let answered = reply.bytes_len() - start.unwrap_or_default();
-            let progress =
-                Progress { place, answered, reply: reply.bound(), budget: budget.save() };
+            let replied = reply.bytes_len() - start.unwrap_or_default();
+            let progress = Progress { place, replied, reply: reply.bound(), budget: budget.save() };
             self.long_write = Some(LongWrite::new(write, reply.proto(), progress, at.steps.max(1)));
         }
     }
@@ -404,7 +403,7 @@ impl Crdt {
         Applying { now: self.noted.now, version: view.version, steps, visited }
     }
 
-    /// Whether the last write is not all in the records yet. Its answer must wait for the batch
+    /// Whether the last write is not all in the records yet. Its reply must wait for the batch
     /// with its end.
     pub(crate) fn is_writing(&self) -> bool {
         !self.notes.is_empty() || self.long_write.is_some()
@@ -412,15 +411,15 @@ impl Crdt {
 
     /// Makes deltas of the next notes. Returns how many. Long values count as several.
     #[inline]
-    fn record(&mut self, most: usize) -> usize {
+    fn record(&mut self, max: usize) -> usize {
         if self.notes.is_empty() {
             return 0;
         }
         let Self { state, batch, removed, notes, noted, .. } = self;
-        let mut writer = Writer { state, batch, removed, now: noted.now, steps: most };
+        let mut writer = Writer { state, batch, removed, now: noted.now, steps: max };
         let start = writer.batch.len();
-        notes.drain(most, |note| {
-            items_for(writer.batch.len() - start) < most
+        notes.drain(max, |note| {
+            items_for(writer.batch.len() - start) < max
                 && writer.record(note, noted.merging, noted.keyspaces)
         })
     }
@@ -486,18 +485,18 @@ impl Crdt {
     }
 
     /// Ends the open batch, if there is one, and passes it to `each`. A large one is cut between
-    /// cells into batches of about `most_bytes`. The same bytes go to the log and to peers.
-    pub fn close_batch(&mut self, most_bytes: usize, each: &mut dyn FnMut(&[u8])) {
-        self.give_batch(most_bytes, &mut |batch| each(&batch));
+    /// cells into batches of about `max_bytes`. The same bytes go to the log and to peers.
+    pub fn close_batch(&mut self, max_bytes: usize, each: &mut dyn FnMut(&[u8])) {
+        self.give_batch(max_bytes, &mut |batch| each(&batch));
     }
 
     /// The same, but `each` gets to own a batch with a long value.
-    pub(crate) fn give_batch(&mut self, most_bytes: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) {
+    pub(crate) fn give_batch(&mut self, max_bytes: usize, each: &mut dyn FnMut(Cow<'_, [u8]>)) {
         self.record_patches();
         // A transaction that writes little stays in one batch, even if it pauses.
-        let waits = self.long_write.is_some() && self.batch.len() <= most_bytes;
+        let waits = self.long_write.is_some() && self.batch.len() <= max_bytes;
         if self.has_open_batch() && !waits {
-            let (first, last) = self.batch.close(most_bytes, each);
+            let (first, last) = self.batch.close(max_bytes, each);
             self.state.history.add_run(first, last);
         }
     }
@@ -529,8 +528,8 @@ impl Crdt {
     }
 
     /// Whether a large write or removal is half done. The caller should then hold back commands,
-    /// batches and pieces, because each of them would finish it first. It must send no summary and
-    /// no piece, because the records lag behind `seen` or the view.
+    /// batches and chunks, because each of them would finish it first. It must send no summary and
+    /// no chunk, because the records lag behind `seen` or the view.
     pub fn is_busy(&self) -> bool {
         self.is_writing() || !self.state.purges.is_empty() || self.is_merging()
     }

@@ -2,7 +2,7 @@
 //! nobody has extended the key, those *orphans* have expired too, and must not live on (R21).
 //!
 //! Orphans show when the two sides meet. Either this replica holds the deadline, and a peer sends
-//! the end. Or this replica knows the end, and a piece brings the deadline with the orphans.
+//! the end. Or this replica knows the end, and a chunk brings the deadline with the orphans.
 //!
 //! **Invariant: orphans are removed before the deltas that would reveal them are applied**, in the
 //! log too. So no read and no crash finds them revealed. Those of a large key go over several
@@ -25,7 +25,7 @@ use crate::time::{Stamp, WallTime};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival<'a> {
     pub(super) deltas: Deltas<'a>,
-    /// What the source of a piece has seen. A batch does not tell.
+    /// What the source of a chunk has seen. A batch does not tell.
     pub(super) summary: Option<&'a Seen>,
     pub(super) now: WallTime,
 }
@@ -202,7 +202,7 @@ impl<'a> Search<'a> {
         self.take_held(delta.cell, fate, self.arrival.summary.filter(|_| fate.is_replaced));
     }
 
-    /// Looks under the deadlines that a piece brings.
+    /// Looks under the deadlines that a chunk brings.
     fn among_arriving(&mut self) {
         let State { shelf, history, .. } = self.state;
         let expiry_of = |cell: &Cell<'a>| Some((*cell, Expiry::of(self.arriving(*cell))?));

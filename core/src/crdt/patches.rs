@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::command::{CommandId, Merging, Note, Queued, keys_of, names_its_keys};
 use crate::crdt::Crdt;
-use crate::crdt::record::SHORT_MOST;
+use crate::crdt::record::MAX_SHORT;
 use crate::crdt::write::Writer;
 use crate::ids::{Key, Keyspace};
 
@@ -63,7 +63,7 @@ impl Crdt {
         let key = Key { keyspace: write.keyspace, name: write.args.at(1) };
         let bytes = self.view().get(key).map_or(0, |value| value.content.bytes());
         // Over an expired collection, the record may begin a purge, for which commands must wait.
-        if bytes > SHORT_MOST && self.state.shelf.head(key).elements.tally.records == 0 {
+        if bytes > MAX_SHORT && self.state.shelf.head(key).elements.tally.records == 0 {
             self.notes.drain(usize::MAX, |note| note == Note::Key(key));
             assert!(self.notes.is_empty(), "a patch touches only its string");
             self.patched.note(key, bytes);

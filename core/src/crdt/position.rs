@@ -18,7 +18,7 @@ const WITHIN_BITS: u32 = Store::CURSOR_BITS - RANGE_BITS;
 /// How far a comparison has come. The default is its start.
 ///
 /// Cells are ordered by keyspace, by the hash of their key, and by the hash of their element. Cells
-/// whose hashes collide have the same position, and are in the same piece.
+/// whose hashes collide have the same position, and are in the same chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     keyspace: Keyspace,

@@ -104,7 +104,7 @@ const FIXED: usize = 1 + Rank::BYTES;
 const DEADLINE: usize = 8;
 const AMOUNT: usize = 16;
 /// A longer string is stored apart. A store copies shorter ones anyway.
-pub(super) const SHORT_MOST: usize = 4096;
+pub(super) const MAX_SHORT: usize = 4096;
 
 /// The content of a record that is about to be written.
 #[derive(Clone, Copy, Debug)]
@@ -145,7 +145,7 @@ impl Content<'_> {
         match self {
             Self::Value(_, text, _) => {
                 put_length(out, text.len());
-                text.pieces().for_each(|piece| out.extend_from_slice(piece));
+                text.chunks().for_each(|chunk| out.extend_from_slice(chunk));
             }
             Self::Slot(_, amount) => out.extend_from_slice(&amount.to_le_bytes()),
             Self::Deadline(_) | Self::Tombstone => {}
@@ -239,7 +239,7 @@ impl<'a> Record<'a> {
     /// Whether it is a string whose bytes should be stored elsewhere.
     #[inline]
     pub(super) fn is_long(self) -> bool {
-        self.0.len() > SHORT_MOST && self.is_string()
+        self.0.len() > MAX_SHORT && self.is_string()
     }
 
     /// Whether it is a string whose bytes are stored elsewhere.
@@ -309,7 +309,7 @@ impl<'a> Record<'a> {
             (Form::Value | Form::Deadline, _) => true,
         };
         self.0[0] < IS_APART
-            && (1..=Dot::MOST).contains(&self.dot().sequence)
+            && (1..=Dot::MAX).contains(&self.dot().sequence)
             && cell.admits(self.form(), kind)
             && is_sound()
     }

@@ -1,7 +1,7 @@
 //! The rules by which a replica takes and removes records (R2, R3, R5 to R7).
 //!
 //! **Invariant: every change of records goes through [`State::change`] or a purge.** Commands,
-//! batches, pieces, the log and snapshots all do, so they cannot come to different results.
+//! batches, chunks, the log and snapshots all do, so they cannot come to different results.
 
 use alloc::vec::Vec;
 
@@ -24,7 +24,7 @@ pub(super) enum Source {
     Own,
     /// A batch. Its dots enter `seen` at its end.
     Batch,
-    /// A piece of a comparison.
+    /// A chunk of a comparison.
     Diff,
     /// A snapshot, whose `seen` has come first.
     Snapshot,

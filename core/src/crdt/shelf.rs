@@ -354,7 +354,7 @@ impl Shelf {
         self.buffer.clear();
         head.put(&mut self.buffer);
         let due = oldest_leftover(head.own, head.kind().is_some());
-        if self.buffer.len() <= Text::WHOLE_MOST {
+        if self.buffer.len() <= Text::MAX_WHOLE {
             return self.heads.set(key, &self.buffer, due, self.version);
         }
         // A counter with hundreds of slots. A string would be cut into blocks, but an item is not.

@@ -26,7 +26,7 @@ pub struct Sweep<'a> {
     /// A tombstone must be in each of these.
     pub seen_by_peers: &'a [&'a Seen],
     /// Above this number of tombstones, the oldest go early.
-    pub most_tombstones: u64,
+    pub max_tombstones: u64,
     /// The most cells to visit.
     pub steps: usize,
 }
@@ -120,7 +120,7 @@ impl<'a> Sweeper<'a> {
     /// whether one was due.
     fn remove_leftover(&mut self) -> bool {
         let shelf = &self.writer.state.shelf;
-        let is_crowded = || shelf.tally().tombstones > self.sweep.most_tombstones;
+        let is_crowded = || shelf.tally().tombstones > self.sweep.max_tombstones;
         let due = shelf
             .first_due(self.old)
             .or_else(|| if is_crowded() { shelf.first_due(WallTime(u64::MAX)) } else { None });

@@ -63,7 +63,7 @@ impl Tally {
     }
 }
 
-/// The hash of a dot, as sums and pieces have it.
+/// The hash of a dot, as sums and chunks have it.
 #[inline]
 pub(super) fn hash_of(dot: Dot, secret: u64) -> u64 {
     xxh3_64_with_seed([dot.actor.0, dot.sequence].map(u64::to_le_bytes).as_flattened(), secret)

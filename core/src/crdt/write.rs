@@ -18,7 +18,7 @@ use crate::store::{self, Field, Score, Store, Text, Type};
 use crate::time::{Stamp, WallTime};
 
 /// A slot of a score may lose this part of the result to rounding.
-const ROUNDING_MOST: f64 = 1e-12;
+const MAX_ROUNDING: f64 = 1e-12;
 
 /// Adds deltas to the open batch, and applies them.
 #[derive(Debug)]
@@ -268,8 +268,8 @@ impl Writer<'_> {
     }
 
     #[inline]
-    fn not_before(&self, least: Stamp) -> Stamp {
-        Stamp::at(self.now).max(least)
+    fn not_before(&self, min: Stamp) -> Stamp {
+        Stamp::at(self.now).max(min)
     }
 
     /// The time just above all records of a key, and the tombstone of its keyspace.
@@ -304,7 +304,7 @@ fn amount_for(kind: Type, result: &[u8], before: Shown<'_>, others: Shown<'_>) -
     }
     let result = Score(u64::from_be_bytes(*result.first_chunk()?)).number();
     let amount = result - others.score;
-    let is_close = (others.score + amount - result).abs() <= result.abs() * ROUNDING_MOST;
+    let is_close = (others.score + amount - result).abs() <= result.abs() * MAX_ROUNDING;
     (amount.is_finite() && is_close).then_some(amount.to_bits().into())
 }
 

@@ -17,9 +17,9 @@ use core::cell::LazyCell;
 
 use crate::engine::{Engine, ReplicaView, Shared};
 use crate::eventual::is_founded;
-use crate::ids::{Index, Life, NodeId, PartitionId};
+use crate::headroom::Resource;
+use crate::ids::{Boot, Index, NodeId, PartitionId};
 use crate::ring::{Member, NodeRole, Row, Space, State};
-use crate::room::Resource;
 use crate::time::Span;
 
 /// A disk hangs once a sync takes this long, while others are faster. After a shorter stall, its
@@ -70,15 +70,15 @@ impl Verdict {
 /// partitions lack a replica.
 #[derive(Debug, Default)]
 pub struct Judge {
-    /// The life in which the engine was found caught up, unless it was set back since.
-    caught_up_in: Option<Life>,
+    /// The boot in which the engine was found caught up, unless it was set back since.
+    caught_up_in: Option<Boot>,
 }
 
 impl Judge {
     /// The verdict as of the engine's last turn.
     pub fn judge(&mut self, engine: &Engine) -> Verdict {
-        let Shared { ring, config, peers, life, .. } = &engine.shared;
-        let case = Case { engine, me: config.node, is_starting: self.caught_up_in != Some(*life) };
+        let Shared { ring, config, peers, boot, .. } = &engine.shared;
+        let case = Case { engine, me: config.node, is_starting: self.caught_up_in != Some(*boot) };
         let own = ring
             .rows()
             .filter(|(id, row)| row.has(config.node) && id.engine(config.engines) == config.engine);
@@ -92,11 +92,11 @@ impl Judge {
         case.add_awaited(&mut verdict.shortfalls);
         let is_refilled = verdict.shortfalls.iter().any(|(_, it)| *it == Shortfall::Refilling);
         if verdict.is_caught_up() {
-            self.caught_up_in = Some(*life);
+            self.caught_up_in = Some(*boot);
         } else if is_refilled || case.has_hung_disk() || case.is_behind_full_disk() {
             self.caught_up_in = None;
         }
-        verdict.has_caught_up = self.caught_up_in == Some(*life);
+        verdict.has_caught_up = self.caught_up_in == Some(*boot);
         verdict
     }
 }
@@ -113,7 +113,7 @@ impl Case<'_> {
     /// The ring of an empty or old disk may leave out replicas on which others rely.
     fn has_newest_ring(&self) -> bool {
         let Shared { ring, peers, begun, .. } = &self.engine.shared;
-        let heard = || peers.peers().iter().filter(|peer| peer.alive && peer.life != Life(0));
+        let heard = || peers.peers().iter().filter(|peer| peer.alive && peer.boot != Boot(0));
         let is_alone = !peers.peers().iter().any(|peer| peer.contact.neighbour);
         *begun
             && is_founded(ring)
@@ -174,7 +174,7 @@ impl Case<'_> {
         let copies = ring.factor();
         let voters = ring.consensus_factor();
         let may_receive = LazyCell::new(|| {
-            let space = Space::new(ring, |node| peers.rooms.of(node).copied(), |_| false);
+            let space = Space::new(ring, |node| peers.headrooms.of(node).copied(), |_| false);
             ring.member(self.me).is_some_and(|it| is_store(&it)) && space.takes_replica(self.me, 0)
         });
         let is_awaited = |&(id, row): &(PartitionId, Row<'_>)| {
@@ -189,9 +189,9 @@ impl Case<'_> {
             }
             let left = present(row.voters());
             // Without its majority, a consensus partition cannot move.
-            let least = if ring.is_eventual(id) { 1 } else { row.voters().len() / 2 + 1 };
+            let min = if ring.is_eventual(id) { 1 } else { row.voters().len() / 2 + 1 };
             let is_open = present(row.target) < wanted && (self.is_starting || stores <= wanted);
-            (least..wanted).contains(&left)
+            (min..wanted).contains(&left)
                 && (row.target.contains(&self.me) || (is_open && *may_receive))
         };
         let listed: BTreeSet<_> = shortfalls.iter().map(|(id, _)| *id).collect();

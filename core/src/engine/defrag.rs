@@ -1,7 +1,7 @@
 //! Decides when an engine defragments its stores, by the driver's measurements of the heap.
 //!
 //! **Invariant: a round that brings no relief is repeated ever more rarely**, unless the gap
-//! between the heap and the books widens again.
+//! between the heap and the accounts widens again.
 
 use crate::budget::{Heap, Holder};
 use crate::config::{Limits, Size};
@@ -22,8 +22,8 @@ const FIRST_REST: Span = Span::millis(2_000);
 #[derive(Debug, Default)]
 pub(super) struct Defrag {
     round: Option<Round>,
-    /// The fewest unbooked bytes since the last round, while the heap has stayed sparse.
-    least_unbooked: Option<usize>,
+    /// The fewest unaccounted bytes since the last round, while the heap has stayed sparse.
+    min_unaccounted: Option<usize>,
     ended_at: Instant,
     rest: Span,
 }
@@ -44,17 +44,17 @@ impl Defrag {
 
     /// Takes a measurement, which may begin a round.
     pub(super) fn note(&mut self, heap: &Heap, now: Instant) {
-        let is_short = heap.room() == 0;
-        let unbooked = heap.unbooked();
+        let is_short = heap.headroom() == 0;
+        let unaccounted = heap.unaccounted();
         if let Some(round) = &mut self.round {
             round.hurries = is_short;
         }
         if !heap.may_be_fragmented() {
-            self.least_unbooked = None;
+            self.min_unaccounted = None;
             return;
         }
-        let margin = if is_short { heap.margin() } else { heap.booked.by(Holder::Keys) / 4 };
-        let has_widened = self.least_unbooked.is_none_or(|least| unbooked > least + margin);
+        let margin = if is_short { heap.margin() } else { heap.accounted.by(Holder::Keys) / 4 };
+        let has_widened = self.min_unaccounted.is_none_or(|min| unaccounted > min + margin);
         let is_due = has_widened || is_short && now.since(self.ended_at) >= self.rest;
         if is_due && self.round.is_none() {
             self.rest = if has_widened { FIRST_REST } else { Span(self.rest.0.saturating_mul(2)) };
@@ -62,8 +62,8 @@ impl Defrag {
             let passes_left = Pass::A_ROUND;
             self.round = Some(Round { pass, passes_left, step_at: now, hurries: is_short });
         }
-        let earlier = self.least_unbooked.filter(|_| self.round.is_none());
-        self.least_unbooked = Some(earlier.map_or(unbooked, |least| least.min(unbooked)));
+        let earlier = self.min_unaccounted.filter(|_| self.round.is_none());
+        self.min_unaccounted = Some(earlier.map_or(unaccounted, |min| min.min(unaccounted)));
     }
 
     /// Takes the next step, if it is due.

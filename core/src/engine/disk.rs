@@ -83,8 +83,8 @@ impl Disk {
             Some(bytes) if self.stalls_at.is_none() => {
                 // A large write takes longer, also on a healthy disk.
                 let config = context.config;
-                let patience = Span(config.timing.disk_stall.0 + config.way_of(bytes).0);
-                self.stalls_at = Some(now.plus(patience));
+                let timeout = Span(config.timing.disk_stall.0 + config.way_of(bytes).0);
+                self.stalls_at = Some(now.plus(timeout));
                 self.syncs_since = now;
             }
             Some(_) => {}

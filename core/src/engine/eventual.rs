@@ -9,10 +9,10 @@ use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::event::Event;
 use crate::eventual::{EventualPartition, Restore, is_founded};
-use crate::ids::{Life, NodeId, PartitionId};
+use crate::ids::{Boot, NodeId, PartitionId};
 use crate::message::Eventual;
 use crate::ring::Ring;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::wal::{Recovered, RecoveredPartition, WalError};
 
 impl Partitions {
@@ -29,7 +29,7 @@ impl Partitions {
         Ok(())
     }
 
-    /// The same for a batch that has come in pieces. The log shares its bytes.
+    /// The same for a batch that has come in chunks. The log shares its bytes.
     pub(super) fn on_long_batch(
         &mut self,
         (from, id): (NodeId, PartitionId),
@@ -57,7 +57,7 @@ impl Partitions {
         };
         for (id, found) in leftovers.extract_if(.., |id, _| ring.is_eventual(*id)) {
             let data = (Restore::of(&found, config), &found);
-            if !self.open_eventual(id).recover(data, config, (context.life, context.chance)) {
+            if !self.open_eventual(id).recover(data, config, (context.boot, context.rng)) {
                 context.out.events.push(Event::Corrupt { partition: id });
             }
         }
@@ -66,10 +66,10 @@ impl Partitions {
         for id in &here {
             self.open_eventual(*id);
         }
-        let most_tombstones = config.limits.tombstones / here.len().max(1) as u64;
+        let max_tombstones = config.limits.tombstones / here.len().max(1) as u64;
         self.each(context, |partition, context| {
             let eventual = partition.eventual.as_mut();
-            eventual.map(|it| it.follow_ring(most_tombstones, context)).is_some()
+            eventual.map(|it| it.follow_ring(max_tombstones, context)).is_some()
         });
     }
 }
@@ -79,7 +79,7 @@ impl Partitions {
 pub(super) fn recover(
     ring: &Ring,
     (found, mut loaded): (&mut Recovered, BTreeMap<PartitionId, Restore>),
-    (config, life, chance): (&EngineConfig, Life, &mut Chance),
+    (config, boot, rng): (&EngineConfig, Boot, &mut Rng),
     events: &mut Vec<Event>,
 ) -> Result<Vec<Partition>, WalError> {
     let Some(partitioning) = ring.eventual_partitioning().filter(|_| is_founded(ring)) else {
@@ -98,7 +98,7 @@ pub(super) fn recover(
         let is_decoded = own.as_ref().is_none_or(|own| {
             let restore =
                 restore.map_or_else(|| Restore::of(own, config), |it| it.with_entries(own));
-            eventual.recover((restore, own), config, (life, chance))
+            eventual.recover((restore, own), config, (boot, rng))
         });
         if !is_decoded {
             events.push(Event::Corrupt { partition: id });

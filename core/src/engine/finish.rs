@@ -1,10 +1,10 @@
 //! The end of a turn: timers, partitions, messages and the log, in this order.
 
 use crate::engine::Engine;
-use crate::engine::clients::users;
 use crate::engine::disk::Disk;
 use crate::engine::partitions::Partition;
-use crate::engine::peers::{life, neighbours, relay};
+use crate::engine::peers::{boot, neighbours, relay};
+use crate::engine::users;
 use crate::ids::PartitionId;
 use crate::outputs::Outputs;
 use crate::time::Instant;
@@ -19,7 +19,7 @@ impl Engine {
         disk.check(heartbeats, partitions, context);
         clients.checks.index_loads.review(partitions, context);
         if heartbeats.tick(partitions, context) {
-            life::remember(partitions, context);
+            boot::remember(partitions, context);
             partitions.each(context, Partition::on_heartbeat);
             Disk::give_way(partitions, context);
             strays.hand_back(partitions, context);
@@ -94,16 +94,16 @@ impl Engine {
             self.ring.learn(ring, context);
         }
         self.ring.save(partitions, context);
-        self.ring.answer(context);
+        self.ring.reply(context);
         clients.report_ready(&mut self.ring.reports, partitions, context);
         if !self.ring.reports.is_empty() {
             self.planner.take(self.ring.send_reports(context));
         }
         partitions.advance_shadows(context);
-        clients.take_answers(partitions, context);
+        clients.take_replies(partitions, context);
         clients.hear_of_users(partitions, context);
         clients.spread_changes(context);
-        clients.parked.waits.notice_answers(context);
+        clients.parked.waits.notice_replies(context);
         if context.receipts.is_busy() {
             context.exchange_receipts();
         }
@@ -144,7 +144,7 @@ impl Engine {
         sooner(partitions.next_timer(), "partition");
         sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
         sooner(shared.wal.flush_due(), "log");
-        sooner(self.meter.wake(shared.peers.rooms.is_tight()), "room");
+        sooner(self.meter.wake(shared.peers.headrooms.is_tight()), "room");
         sooner(self.defrag.wake(), "defragmentation");
         sooner(clients.memory.wake, "memory");
         sooner(clients.idle.wake(), "silence");

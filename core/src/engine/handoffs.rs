@@ -8,7 +8,7 @@ use crate::engine::clients::server::node_wide::NO_PARTITION;
 use crate::engine::{Engine, Turn};
 use crate::ids::EngineId;
 use crate::message::{
-    self, Eventual, Finding, Fragment, Handback, Handoff, LOCAL_PIECE, Memo, Message, QueryReply,
+    self, Eventual, Finding, Fragment, Handback, Handoff, LOCAL_FRAGMENT, Memo, Message, QueryReply,
 };
 use crate::resp::ArgsBuffer;
 use crate::ring::Change;
@@ -37,9 +37,9 @@ impl Turn<'_> {
                 }
                 Message::QueryReply(reply) => {
                     let context = &mut shared.context(self.out);
-                    context.answer_query(context.config.node, &reply);
+                    context.reply_to_query(context.config.node, &reply);
                 }
-                Message::Piece(piece) => self.on_local_piece(from, &piece),
+                Message::Fragment(fragment) => self.on_local_fragment(from, &fragment),
                 Message::Handoff(handoff) if ring.will_add(handoff.partition, &shared.ring) => {
                     ring.early.push((from, bytes[used - length..used].to_vec()));
                 }
@@ -83,19 +83,23 @@ impl Turn<'_> {
         }
     }
 
-    /// Sends the next pieces of the long messages within this node.
+    /// Sends the next fragments of the long messages within this node.
     #[cold]
-    pub(super) fn send_local_pieces(&mut self) {
+    pub(super) fn send_local_fragments(&mut self) {
         let shared = &mut self.engine.shared;
-        shared.lines.send_local(LOCAL_PIECE.within(&shared.config.limits), &mut self.out.handoffs);
+        shared
+            .lines
+            .send_local(LOCAL_FRAGMENT.within(&shared.config.limits), &mut self.out.handoffs);
         let me = shared.config.engine;
         let own = self.out.handoffs.take(me.0.into());
         self.handoff(me, &own);
     }
 
-    fn on_local_piece(&mut self, from: EngineId, piece: &Fragment<'_>) {
+    fn on_local_fragment(&mut self, from: EngineId, fragment: &Fragment<'_>) {
         let Engine { shared, partitions, clients, .. } = &mut *self.engine;
-        let Some(frame) = shared.lines.arrive_local(from, piece).map(Bytes::from) else { return };
+        let Some(frame) = shared.lines.arrive_local(from, fragment).map(Bytes::from) else {
+            return;
+        };
         match message::decode_long(&frame, &mut Rope::default()) {
             Ok(Message::Query(query)) => partitions.ask(&query, &mut shared.context(self.out)),
             Ok(Message::QueryReply(QueryReply {

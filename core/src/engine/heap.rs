@@ -10,12 +10,12 @@ impl Turn<'_> {
     /// false.
     pub fn heap(&mut self, heap: Heap) {
         let Engine { shared, clients, defrag, .. } = &mut *self.engine;
-        if heap.overdraft() > 0 || shared.books.heap().overdraft() > 0 {
+        if heap.overdraft() > 0 || shared.accounts.heap().overdraft() > 0 {
             clients.memory.count_soon();
         }
         defrag.note(&heap, shared.now.mono);
-        shared.books.set_heap(heap);
-        shared.books.set_defragmenting(defrag.is_running());
+        shared.accounts.set_heap(heap);
+        shared.accounts.set_defragmenting(defrag.is_running());
     }
 }
 
@@ -23,16 +23,16 @@ impl Engine {
     /// An estimate of the keys that the logs of this node demand, if it cannot hold them. No client
     /// can make room for committed entries, so the driver should stop the node.
     pub fn outgrown_by(&self) -> Option<usize> {
-        let heap = self.shared.books.heap();
-        let books = &self.shared.books;
-        let room = self.room().filter(|_| heap.is_critical())?;
-        let share = books.budget().share(Holder::Snapshots);
+        let heap = self.shared.accounts.heap();
+        let accounts = &self.shared.accounts;
+        let headroom = self.headroom().filter(|_| heap.is_critical())?;
+        let share = accounts.budget().share(Holder::Snapshots);
         let share = share.saturating_mul(self.shared.config.engines.into());
-        let borrowed = heap.booked.by(Holder::Snapshots).saturating_sub(share);
-        let keys = room.used.data + borrowed as u64;
+        let borrowed = heap.accounted.by(Holder::Snapshots).saturating_sub(share);
+        let keys = headroom.used.data + borrowed as u64;
         // Up to its hard limit, the node has agreed to these keys, so something else is too large.
-        let most = room.hard_limit().max(heap.limit as u64 / 2);
-        (keys > most).then(|| keys.max(self.keys_by_peers()) as usize)
+        let max = headroom.hard_limit().max(heap.limit as u64 / 2);
+        (keys > max).then(|| keys.max(self.keys_by_peers()) as usize)
     }
 
     #[inline]
@@ -40,7 +40,7 @@ impl Engine {
         let Self { shared, partitions, defrag, .. } = self;
         if defrag.is_running() {
             defrag.go_on(partitions, &shared.config.limits, shared.now.mono);
-            shared.books.set_defragmenting(defrag.is_running());
+            shared.accounts.set_defragmenting(defrag.is_running());
         }
     }
 
@@ -51,7 +51,7 @@ impl Engine {
         let replicas = |node: NodeId| ring.rows().filter(|(id, _)| ring.holds(node, *id)).count();
         let own = replicas(self.shared.config.node) as u64;
         let estimate =
-            |node| (peers.rooms.of(node)?.used.data * own).checked_div(replicas(node) as u64);
+            |node| (peers.headrooms.of(node)?.used.data * own).checked_div(replicas(node) as u64);
         ring.nodes().filter_map(estimate).max().unwrap_or(0)
     }
 }

@@ -1,7 +1,7 @@
-//! Books the logs and snapshots of all replicas of an engine, and splits their shares.
+//! Accounts the logs and snapshots of all replicas of an engine, and splits their shares.
 //!
 //! Neither can refuse an item: a follower takes what its leader sends, and a snapshot keeps what a
-//! write replaces. So does the twin of a write, whose reply waits for room. A large answer to
+//! write replaces. So does the twin of a write, whose reply waits for room. A large reply to
 //! another node exceeds the share of links.
 //!
 //! **Invariant: what they hold beyond their shares is borrowed from the keys.** It counts as
@@ -11,8 +11,8 @@ use crate::budget::Holder;
 use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::engine::partitions::{Partition, Partitions};
+use crate::headroom::{EVICTION_PAUSED, Occupancy, Usage};
 use crate::replica::Replica;
-use crate::room::{EVICTION_PAUSED, Occupancy, Usage};
 
 /// What the replicas of an engine held at the last measurement.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub(super) struct Holdings {
 
 impl Holdings {
     /// Measures again, and adds the borrowed bytes to `usage`.
-    pub(super) fn book(
+    pub(super) fn account_for(
         &mut self,
         partitions: &Partitions,
         usage: &mut Usage,
@@ -34,19 +34,19 @@ impl Holdings {
             self.sum = self.sum.plus(footprint);
             self.replicas += 1;
         }
-        let books = context.books;
+        let accounts = context.accounts;
         let Footprint { log, kept, received } = self.sum;
         let kept = kept + context.read_queue.borrowed();
-        books.set(Holder::Log, log);
+        accounts.set(Holder::Log, log);
         let scripts =
             context.interpreter.memory() + context.interpreter.heaps.bytes(context.now.mono);
-        books.set(Holder::Scripts, scripts);
-        books.set(Holder::Snapshots, kept + received);
+        accounts.set(Holder::Scripts, scripts);
+        accounts.set(Holder::Snapshots, kept + received);
         let beyond =
-            |bytes: usize, holder| bytes.saturating_sub(books.budget().share(holder)) as u64;
+            |bytes: usize, holder| bytes.saturating_sub(accounts.budget().share(holder)) as u64;
         let old_values = beyond(kept, Holder::Snapshots);
-        let answers = beyond(context.lines.answers().sum(), Holder::Links);
-        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values + answers;
+        let replies = beyond(context.lines.replies().sum(), Holder::Links);
+        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values + replies;
         if old_values > 0 {
             // An eviction would only move values from the keys to the snapshot.
             usage.evictable = usage.evictable.min(EVICTION_PAUSED);
@@ -56,25 +56,25 @@ impl Holdings {
     /// The part of each replica, at a node with this many consensus replicas.
     pub(super) fn portion(
         &self,
-        room: &Occupancy,
+        headroom: &Occupancy,
         replicas: u64,
         context: &Context<'_>,
     ) -> Portion {
-        let budget = context.books.budget();
-        let free_log = context.books.room(Holder::Log);
+        let budget = context.accounts.budget();
+        let free_log = context.accounts.headroom(Holder::Log);
         let fair = budget.share(Holder::Log) / self.replicas.max(1);
         // A cache with a low limit has to load all keys before its leaders can evict any for it.
-        let limit = room.hard_limit().max(budget.share(Holder::Keys) as u64);
-        let held = room.used.memory.max(room.used.data);
+        let limit = headroom.hard_limit().max(budget.share(Holder::Keys) as u64);
+        let held = headroom.used.memory.max(headroom.used.data);
         let free = limit.saturating_sub(held) / u64::from(context.config.engines);
         let borrowed = self.sum.received.saturating_sub(budget.share(Holder::Snapshots));
         Portion {
             replicas,
             open_log: fair.max(free_log / 2),
-            kept_log: if free_log == 0 && room.lacks_headroom() { fair } else { usize::MAX },
+            kept_log: if free_log == 0 && headroom.lacks_headroom() { fair } else { usize::MAX },
             spare_buffer: fair / 4,
             keeps_spare_log: free_log > self.sum.log,
-            lacks_snapshot_room: borrowed as u64 > free,
+            lacks_snapshot_headroom: borrowed as u64 > free,
         }
     }
 }

@@ -2,8 +2,8 @@
 //! so if they have so much memory that the command is not large there.
 //!
 //! Each node may always send a command of its part of the links' share. For a larger one, the first
-//! piece decides. Without room, its partition refuses it at once, and its other pieces are skipped.
-//! Its sender tries again, and keeps its place in line.
+//! fragment decides. Without room, its partition refuses it at once, and its other fragments are
+//! skipped. Its sender tries again, and keeps its place in line.
 //!
 //! **Invariant: the larger commands take at most that share and one command of the largest size,
 //! however many nodes send them.** The command of a sender that has fallen silent does not count.
@@ -29,7 +29,7 @@ struct Transfer {
     refused_since: Option<Instant>,
 }
 
-/// What becomes of a piece.
+/// What becomes of a fragment.
 pub(super) enum Verdict<'a> {
     Keep,
     Skip,
@@ -41,26 +41,29 @@ impl Inbound {
     pub(super) fn screen<'a>(
         &mut self,
         from: NodeId,
-        piece: &Fragment<'a>,
+        fragment: &Fragment<'a>,
         context: &Context<'_>,
     ) -> Verdict<'a> {
         let now = context.now.mono;
-        if piece.from > 0 {
-            return self.follow(from, piece, now);
+        if fragment.from > 0 {
+            return self.follow(from, fragment, now);
         }
-        let bytes = message::length_of(piece.bytes);
-        let is_large = !piece.last && bytes > context.peer_bytes().min(context.link_share());
-        let Some(command) = message::head_of_command(piece.bytes).filter(|_| is_large) else {
+        let bytes = message::length_of(fragment.bytes);
+        let is_large = !fragment.last && bytes > context.peer_bytes().min(context.link_share());
+        let Some(command) = message::head_of_command(fragment.bytes).filter(|_| is_large) else {
             // A node that has restarted uses its numbers again.
-            self.0.retain(|node, it| *node != from || it.number != piece.number);
+            self.0.retain(|node, it| *node != from || it.number != fragment.number);
             return Verdict::Keep;
         };
         let since = self.0.remove(&from).and_then(|it| it.refused_since).unwrap_or(now);
         let ahead = self.bytes_ahead_of(since, context);
-        let most = context.link_share().saturating_add(context.config.limits.command_bytes);
-        let fits = ahead == 0 || ahead + bytes <= most;
+        let max = context.link_share().saturating_add(context.config.limits.command_bytes);
+        let fits = ahead == 0 || ahead + bytes <= max;
         let refused_since = (!fits).then_some(since);
-        self.0.insert(from, Transfer { number: piece.number, bytes, heard_at: now, refused_since });
+        self.0.insert(
+            from,
+            Transfer { number: fragment.number, bytes, heard_at: now, refused_since },
+        );
         if fits { Verdict::Keep } else { Verdict::Refuse(command) }
     }
 
@@ -72,16 +75,16 @@ impl Inbound {
         live.filter(|it| it.refused_since.is_none_or(|at| at < since)).map(|it| it.bytes).sum()
     }
 
-    /// A later piece shares the fate of the first.
-    fn follow(&mut self, from: NodeId, piece: &Fragment<'_>, now: Instant) -> Verdict<'static> {
-        let Some(transfer) = self.0.get_mut(&from).filter(|it| it.number == piece.number) else {
+    /// A later fragment shares the fate of the first.
+    fn follow(&mut self, from: NodeId, fragment: &Fragment<'_>, now: Instant) -> Verdict<'static> {
+        let Some(transfer) = self.0.get_mut(&from).filter(|it| it.number == fragment.number) else {
             return Verdict::Keep;
         };
         transfer.heard_at = now;
         if transfer.refused_since.is_some() {
             return Verdict::Skip;
         }
-        if piece.last {
+        if fragment.last {
             self.0.remove(&from);
         }
         Verdict::Keep

@@ -8,7 +8,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::budget::allowance::{Allowance, Answer, Asker, Class, Response, Terms};
+use crate::budget::allowance::{Allowance, Asker, Class, Outgoing, Response, Terms};
 use crate::budget::permits::{Letter, Purpose, Step};
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
@@ -45,7 +45,7 @@ impl LargeItems {
             // Closing clients here would make no room there.
             Permit::Response { response: Response::Hurry, .. } if from != context.config.node => {}
             Permit::Response { id, response } => {
-                context.peers.rooms.permits.hear(from, id, response, context.now.mono);
+                context.peers.headrooms.permits.hear(from, id, response, context.now.mono);
             }
         }
     }
@@ -75,7 +75,7 @@ impl LargeItems {
         context: &mut Context<'_>,
     ) {
         let is_due = context.now.mono >= self.look_at || resting > 0;
-        if is_due || context.peers.rooms.permits.is_active() {
+        if is_due || context.peers.headrooms.permits.is_active() {
             self.review(resting, partitions, context);
         }
     }
@@ -85,7 +85,7 @@ impl LargeItems {
         let now = context.now.mono;
         // Reports leave before the permits that they take over from.
         report(resting, partitions, context);
-        let mut permits = core::mem::take(&mut context.peers.rooms.permits);
+        let mut permits = core::mem::take(&mut context.peers.headrooms.permits);
         let config = context.config;
         let timing = &config.timing;
         let way = config.way_of(config.limits.in_flight_bytes as u64);
@@ -95,14 +95,14 @@ impl LargeItems {
             self.repeat_at = now.plus(Span(timing.heartbeat_every.0 / 2));
             permits.repeat();
         }
-        context.peers.rooms.permits = permits;
+        context.peers.headrooms.permits = permits;
         while self.exchange(context) {}
-        let rooms = &mut context.peers.rooms;
-        context.out.work.extend(rooms.large_calls.take_ready(&rooms.permits));
-        for partition in rooms.large_calls.partitions() {
+        let headrooms = &mut context.peers.headrooms;
+        context.out.work.extend(headrooms.large_calls.take_ready(&headrooms.permits));
+        for partition in headrooms.large_calls.partitions() {
             context.interpreter.heaps.keep(partition, now);
         }
-        context.sessions.urgent |= context.peers.rooms.permits.take_news();
+        context.sessions.urgent |= context.peers.headrooms.permits.take_news();
         self.look_at = now.plus(LOOK_EVERY);
     }
 
@@ -110,24 +110,24 @@ impl LargeItems {
     /// have led to further requests.
     fn exchange(&mut self, context: &mut Context<'_>) -> bool {
         let config = context.config;
-        let mut permits = core::mem::take(&mut context.peers.rooms.permits);
+        let mut permits = core::mem::take(&mut context.peers.headrooms.permits);
         let now = context.now.mono;
-        permits.skip_silent(config.node, &config.timing, now, |node| answers(node, context));
+        permits.skip_silent(config.node, &config.timing, now, |node| replies(node, context));
         let letters = permits.take_letters();
-        context.peers.rooms.permits = permits;
+        context.peers.headrooms.permits = permits;
         for Letter { to, id, request, bytes } in letters {
             context.need(to);
             self.send(to, Permit::Request { id, request, bytes }, context);
         }
         let terms = Terms {
-            bytes: context.books.budget().allowance(config.engines),
-            is_heap_short: context.books.heap().room() == 0,
+            bytes: context.accounts.budget().allowance(config.engines),
+            is_heap_short: context.accounts.heap().headroom() == 0,
             timing: &config.timing,
             now,
         };
         self.allowance.expire(terms, |node| node == config.node || context.seems_alive(node));
         let mut has_own = false;
-        for Answer { to, id, response } in self.allowance.serve(terms) {
+        for Outgoing { to, id, response } in self.allowance.serve(terms) {
             let permit = Permit::Response { id, response };
             if to.engine == KEEPER {
                 has_own |= to.node == config.node;
@@ -142,21 +142,21 @@ impl LargeItems {
     fn send(&mut self, to: NodeId, permit: Permit, context: &mut Context<'_>) {
         if to == context.config.node {
             self.on_message(to, permit, context);
-        } else if answers(to, context) {
+        } else if replies(to, context) {
             message::send(&mut context.out.sends, to.0, &Message::Permit(permit));
         }
     }
 }
 
 /// Whether another node runs.
-fn answers(node: NodeId, context: &Context<'_>) -> bool {
+fn replies(node: NodeId, context: &Context<'_>) -> bool {
     context.begun && context.seems_alive(node)
 }
 
 /// Reports the large items that this engine holds, whether or not any permit covers them.
 ///
 /// A reply counts at the node of its client from its permit on. The sender reports it up to its
-/// last piece. Then the receiver does, while it decodes it, passes it on, or exceeds its share.
+/// last chunk. Then the receiver does, while it decodes it, passes it on, or exceeds its share.
 fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
     let large = context.large_item();
     let now = context.now.mono;
@@ -172,7 +172,7 @@ fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
             add(class, node, bytes);
         }
     };
-    for (receiver, bytes) in context.lines.longest_answers() {
+    for (receiver, bytes) in context.lines.longest_replies() {
         add_large(Class::Rest, receiver, bytes);
     }
     for bytes in context.lines.opening().chain(context.read_queue.passed()) {
@@ -187,7 +187,7 @@ fn report(resting: usize, partitions: &Partitions, context: &mut Context<'_>) {
     if let Some(replica) = partitions.replica(PartitionId::RING) {
         add_large(Class::Command, config.node, replica.transaction_bytes(context));
     }
-    context.peers.rooms.permits.report(&held, now);
+    context.peers.headrooms.permits.report(&held, now);
 }
 
 /// The bytes of the large write that a partition is working on.

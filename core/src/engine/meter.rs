@@ -11,15 +11,15 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Turn};
 use crate::event::Event;
 use crate::eventual::{EventualReplica, Evictors, Relief};
-use crate::ids::{EngineId, Life, NodeId, PartitionId};
+use crate::headroom::{
+    Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Serial, Usage,
+};
+use crate::ids::{Boot, EngineId, NodeId, PartitionId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
 use crate::peers::DiskAllowance;
 use crate::replica::sparing;
 use crate::ring::Migration;
-use crate::room::{
-    Capacity, EVICTION_PAUSED, Lack, Occupancy, Policy, Resource, SPARE_PART, Serial, Usage,
-};
 use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
@@ -38,7 +38,7 @@ const VALID_FOR: Span = Span::millis(3_000);
 /// Every process has room for overhead of this part of the memory limit.
 const OVERHEAD_PART: u64 = 10;
 /// More than any memory, and small enough for a sum over all engines.
-const MOST_PENDING: u64 = 1 << 50;
+const MAX_PENDING: u64 = 1 << 50;
 
 /// The measurements of one engine.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(super) struct Meter {
     is_urgent: bool,
     /// Bytes by which the keys have grown since the last measurement.
     growth: u64,
-    most_growth: u64,
+    max_growth: u64,
     /// The first partition at the last measurement.
     first: Option<PartitionId>,
     /// After a resharding, other engines may count the old partitions until then.
@@ -77,9 +77,9 @@ pub(super) struct Meter {
 
 #[derive(Debug)]
 struct Told {
-    room: Occupancy,
-    /// The life of the receiver.
-    life: Life,
+    headroom: Occupancy,
+    /// The boot of the receiver.
+    boot: Boot,
     at: Instant,
 }
 
@@ -87,7 +87,7 @@ impl Default for Meter {
     fn default() -> Self {
         let (capacity, usage, is_stale, is_urgent, growth, told, event) = <_>::default();
         let next = Instant(u64::MAX);
-        let most_growth = u64::MAX;
+        let max_growth = u64::MAX;
         let settles_at = Instant(0);
         Self {
             capacity,
@@ -99,7 +99,7 @@ impl Default for Meter {
             is_stale,
             is_urgent,
             growth,
-            most_growth,
+            max_growth,
             first: None,
             settles_at,
             reports: 0,
@@ -126,31 +126,36 @@ impl Turn<'_> {
         }
     }
 
-    pub(super) fn on_room(&mut self, from: NodeId, room: Occupancy, serial: Option<Serial>) {
+    pub(super) fn on_headroom(
+        &mut self,
+        from: NodeId,
+        headroom: Occupancy,
+        serial: Option<Serial>,
+    ) {
         let Engine { shared, meter, .. } = &mut *self.engine;
         if let Some((serial, peer)) = serial.zip(shared.peers.peer_mut(from)) {
-            let last = peer.last_room;
-            if serial.life < peer.life || serial.life == last.life && serial.number <= last.number {
+            let last = peer.last_headroom;
+            if serial.boot < peer.boot || serial.boot == last.boot && serial.number <= last.number {
                 return;
             }
-            peer.last_room = serial;
+            peer.last_headroom = serial;
         }
         if meter.capacity.is_some() {
-            shared.peers.rooms.note(from, room, shared.now.mono);
+            shared.peers.headrooms.note(from, headroom, shared.now.mono);
             meter.is_stale = true;
-            meter.is_urgent |= room.excess() > 0;
-            pass_on(from, room, &mut shared.context(self.out));
+            meter.is_urgent |= headroom.excess() > 0;
+            pass_on(from, headroom, &mut shared.context(self.out));
         }
     }
 }
 
 /// Tells the other engines of this node about a report. In a large cluster they may have no contact
 /// with its sender, though their clients write to it through this engine.
-fn pass_on(node: NodeId, room: Occupancy, context: &mut Context<'_>) {
+fn pass_on(node: NodeId, headroom: Occupancy, context: &mut Context<'_>) {
     let config = context.config;
     if context.peers.large {
         for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
-            context.send_memo(engine, Memo::Room(node, room));
+            context.send_memo(engine, Memo::Headroom(node, headroom));
         }
     }
 }
@@ -162,14 +167,14 @@ impl Engine {
     }
 
     /// The limits of this node and what all its engines use, if the driver has given a capacity.
-    pub fn room(&self) -> Option<Occupancy> {
-        self.shared.peers.rooms.of(self.shared.config.node).copied()
+    pub fn headroom(&self) -> Option<Occupancy> {
+        self.shared.peers.headrooms.of(self.shared.config.node).copied()
     }
 
     /// What this node has run out of. Meanwhile its partitions get no growing writes, unless they
     /// [go on without it](Self::is_spared).
     pub fn full(&self) -> Option<Resource> {
-        self.shared.peers.rooms.full
+        self.shared.peers.headrooms.full
     }
 
     /// Whether this node is out of disk, and all its consensus partitions go on without it.
@@ -188,7 +193,7 @@ impl Engine {
     fn measure_now(&mut self, out: &mut Outputs) {
         let Self { shared, partitions, meter, clients, .. } = self;
         let context = &mut shared.context(out);
-        let was_tight = context.peers.rooms.is_tight();
+        let was_tight = context.peers.headrooms.is_tight();
         meter.next = context.now.mono.plus(MEASURE_EVERY);
         meter.keeps_all_keys =
             clients.settings.is_standalone() && clients.settings.number("maxmemory") == 0;
@@ -203,14 +208,14 @@ impl Engine {
             false
         });
         tell_under_way(context);
-        let mut room = meter.report(partitions, context);
+        let mut headroom = meter.report(partitions, context);
         // No live key goes while this engine has expired keys or tombstones to give.
-        let mut relief = Relief::new(room.shortage());
-        if room.shortage() > 0 && relieve(partitions, &mut relief, context) {
-            room = meter.report(partitions, context);
+        let mut relief = Relief::new(headroom.shortage());
+        if headroom.shortage() > 0 && relieve(partitions, &mut relief, context) {
+            headroom = meter.report(partitions, context);
         }
         if has_budget(context) {
-            let portion = meter.holdings.portion(&room, replicas, context);
+            let portion = meter.holdings.portion(&headroom, replicas, context);
             partitions.each(context, |partition, context| {
                 if let Some(replica) = eventual_replica(partition) {
                     return replica.fit(portion);
@@ -218,17 +223,17 @@ impl Engine {
                 partition.replica.as_mut().is_some_and(|replica| replica.fit(portion, context))
             });
         }
-        spare_full_disks(partitions, &room, context);
+        spare_full_disks(partitions, &headroom, context);
         meter.is_spared = is_spared(partitions, context);
         let eventual = partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
-        let evictors = Evictors::among(eventual, &room, context);
+        let evictors = Evictors::among(eventual, &headroom, context);
         let mut evicts = false;
         let mut hurries = false;
         partitions.each(context, |partition, context| {
             if let Some(replica) = eventual_replica(partition) {
                 let is_due = !relief.is_cut_short() && evictors.include(replica);
-                let has_evicted = replica.evict(is_due.then_some(&room), context);
-                hurries |= has_evicted && room.excess() >= LARGE_EXCESS;
+                let has_evicted = replica.evict(is_due.then_some(&headroom), context);
+                hurries |= has_evicted && headroom.excess() >= LARGE_EXCESS;
                 return has_evicted;
             }
             let Some(replica) = &mut partition.replica else { return false };
@@ -243,10 +248,10 @@ impl Engine {
         if hurries {
             meter.next = context.now.mono.plus(EVICT_EVERY);
         }
-        partitions.fit_on_disk(&room, context);
-        meter.is_urgent = evicts || room.excess() > 0 || was_tight;
+        partitions.fit_on_disk(&headroom, context);
+        meter.is_urgent = evicts || headroom.excess() > 0 || was_tight;
         // Writes that have waited for room need another turn.
-        meter.is_stale = was_tight && !context.peers.rooms.is_tight();
+        meter.is_stale = was_tight && !context.peers.headrooms.is_tight();
     }
 }
 
@@ -254,7 +259,7 @@ impl Engine {
 fn tell_under_way(context: &mut Context<'_>) {
     let config = context.config;
     let bytes = context.wal.bytes_under_way();
-    if context.peers.rooms.under_way.is_news(bytes) {
+    if context.peers.headrooms.under_way.is_news(bytes) {
         for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
             context.send_memo(engine, Memo::UnderWay(bytes));
         }
@@ -262,14 +267,14 @@ fn tell_under_way(context: &mut Context<'_>) {
 }
 
 fn has_budget(context: &Context<'_>) -> bool {
-    context.books.budget().process().is_some()
+    context.accounts.budget().process().is_some()
 }
 
 /// Lets leaders and followers act on the disks that are full, or are so no longer.
-fn spare_full_disks(partitions: &mut Partitions, room: &Occupancy, context: &mut Context<'_>) {
+fn spare_full_disks(partitions: &mut Partitions, headroom: &Occupancy, context: &mut Context<'_>) {
     let config = context.config;
     let is_out = context.is_out_of_disk(config.node);
-    context.peers.rooms.disk_allowance = DiskAllowance::new(room, is_out, config.engines);
+    context.peers.headrooms.disk_allowance = DiskAllowance::new(headroom, is_out, config.engines);
     let replicas = partitions.replicas().count() as u64 * u64::from(config.engines);
     partitions.each(context, |partition, context| {
         partition.replica.as_mut().is_some_and(|it| sparing::review(it, replicas, context))
@@ -319,16 +324,17 @@ impl Meter {
         self.usage = usage_of(partitions, &capacity, context);
         self.growth = 0;
         self.snapshots = context.wal.snapshot_bytes();
-        context.peers.rooms.counted_snapshots =
+        context.peers.headrooms.counted_snapshots =
             if context.config.engines == 1 { self.snapshots } else { self.shared_snapshots };
         note_peak(partitions, context);
         if has_budget(context) {
-            self.holdings.book(partitions, &mut self.usage, context);
+            self.holdings.account_for(partitions, &mut self.usage, context);
         }
-        if context.books.heap().is_critical() {
+        if context.accounts.heap().is_critical() {
             // The rest of the memory for keys is gone, so growing writes wait at every node. A
             // heap that shrinks counts as progress.
-            let gone = capacity.memory.min(MOST_PENDING) + context.books.heap().overdraft() as u64;
+            let gone =
+                capacity.memory.min(MAX_PENDING) + context.accounts.heap().overdraft() as u64;
             self.usage.pending = self.usage.pending.max(gone);
         }
         let first = context.partitioning.first();
@@ -341,15 +347,15 @@ impl Meter {
         if self.keeps_all_keys {
             self.usage.evictable = 0;
         }
-        let room = Occupancy::new(capacity, self.usage);
-        self.most_growth = room.tolerance().clamp(1, GROWTH_BETWEEN_REPORTS);
-        context.peers.rooms.note(me, room, now);
-        context.peers.rooms.storable =
-            has_budget(context).then(|| room.hard_limit().saturating_sub(room.used.memory));
-        context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
+        let headroom = Occupancy::new(capacity, self.usage);
+        self.max_growth = headroom.tolerance().clamp(1, GROWTH_BETWEEN_REPORTS);
+        context.peers.headrooms.note(me, headroom, now);
+        context.peers.headrooms.storable =
+            has_budget(context).then(|| headroom.hard_limit().saturating_sub(headroom.used.memory));
+        context.peers.headrooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
         self.note_fullness(context);
-        self.tell(room, context);
-        room
+        self.tell(headroom, context);
+        headroom
     }
 
     /// A partition has finished its turn.
@@ -363,7 +369,7 @@ impl Meter {
     /// measurements. Then the commands of the next turn must meet a new report.
     #[inline]
     pub(super) fn end_turn(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
-        if self.growth >= self.most_growth {
+        if self.growth >= self.max_growth {
             self.is_urgent |= self.report(partitions, context).excess() > 0;
         }
     }
@@ -379,44 +385,46 @@ impl Meter {
     fn note_fullness(&mut self, context: &mut Context<'_>) {
         let config = context.config;
         let now = context.now.mono;
-        let rooms = &mut context.peers.rooms;
-        rooms.full = match rooms.lack(config.node, now, config.timing.patience) {
+        let headrooms = &mut context.peers.headrooms;
+        headrooms.full = match headrooms.lack(config.node, now, config.timing.request_timeout) {
             Some(Lack::Full(resource)) => Some(resource),
-            Some(Lack::ForNow(_)) => rooms.full,
+            Some(Lack::ForNow(_)) => headrooms.full,
             None => None,
         };
-        if rooms.full != self.event.0 && now >= self.event.1 && config.engine.0 == 0 {
-            self.event = (rooms.full, now.plus(REPEAT_EVERY));
-            context.out.events.push(Event::Full { lacks: rooms.full });
+        if headrooms.full != self.event.0 && now >= self.event.1 && config.engine.0 == 0 {
+            self.event = (headrooms.full, now.plus(REPEAT_EVERY));
+            context.out.events.push(Event::Full { lacks: headrooms.full });
         }
     }
 
-    /// Sends the room of this node to the nodes in contact that can read it.
-    fn tell(&mut self, room: Occupancy, context: &mut Context<'_>) {
+    /// Sends the headroom of this node to the nodes in contact that can read it.
+    fn tell(&mut self, headroom: Occupancy, context: &mut Context<'_>) {
         let now = context.now.mono;
         let peers = &*context.peers;
         // Leaders derive quotas from the free memory.
-        let step =
-            peers.rooms.storable.map_or(u64::MAX, |free| (free / 8).max(GROWTH_BETWEEN_REPORTS));
+        let step = peers
+            .headrooms
+            .storable
+            .map_or(u64::MAX, |free| (free / 8).max(GROWTH_BETWEEN_REPORTS));
         // Measurements come a little before or after each heartbeat.
         let soon = Span(context.config.timing.heartbeat_every.0 / 2);
-        let repeat_after = if room.excess() > 0 { soon } else { REPEAT_EVERY };
+        let repeat_after = if headroom.excess() > 0 { soon } else { REPEAT_EVERY };
         self.reports += 1;
-        let serial = Serial { life: context.life, number: self.reports };
+        let serial = Serial { boot: context.boot, number: self.reports };
         for peer in peers.peers().iter().filter(|peer| peer.alive && peer.contact.is_open()) {
             let knows = |told: &Told| {
-                told.life == peer.life
+                told.boot == peer.boot
                     && now.since(told.at) < repeat_after
-                    && !is_news(&room, &told.room)
-                    && room.used.memory.abs_diff(told.room.used.memory) < step
+                    && !is_news(&headroom, &told.headroom)
+                    && headroom.used.memory.abs_diff(told.headroom.used.memory) < step
             };
             if context.begun && !self.told.get(&peer.node).is_some_and(knows) {
-                self.told.insert(peer.node, Told { room, life: peer.life, at: now });
+                self.told.insert(peer.node, Told { headroom, boot: peer.boot, at: now });
 
                 message::send(
                     &mut context.out.sends,
                     peer.node.0,
-                    &Message::Room(room, Some(serial)),
+                    &Message::Headroom(headroom, Some(serial)),
                 );
             }
         }
@@ -424,9 +432,11 @@ impl Meter {
 }
 
 /// Whether other nodes would act differently on a room than on the one that they know.
-fn is_news(room: &Occupancy, known: &Occupancy) -> bool {
-    let basis = |room: &Occupancy| (room.lack(), room.excess(), room.memory, room.policy);
-    basis(room) != basis(known) || room.is_out_of_disk() != known.is_out_of_disk()
+fn is_news(headroom: &Occupancy, known: &Occupancy) -> bool {
+    let basis = |headroom: &Occupancy| {
+        (headroom.lack(), headroom.excess(), headroom.memory, headroom.policy)
+    };
+    basis(headroom) != basis(known) || headroom.is_out_of_disk() != known.is_out_of_disk()
 }
 
 fn usage_of(partitions: &Partitions, capacity: &Capacity, context: &Context<'_>) -> Usage {
@@ -443,7 +453,7 @@ fn usage_of(partitions: &Partitions, capacity: &Capacity, context: &Context<'_>)
     }
     // Overhead first takes what the limit leaves of the process's share for keys.
     let unused =
-        (context.books.budget().share(Holder::Keys) as u64).saturating_sub(capacity.memory);
+        (context.accounts.budget().share(Holder::Keys) as u64).saturating_sub(capacity.memory);
     let free = unused.max(capacity.memory / OVERHEAD_PART) / u64::from(context.config.engines);
     Usage { memory: sum.memory + overhead.saturating_sub(free), ..sum }
 }

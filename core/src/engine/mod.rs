@@ -3,6 +3,7 @@
 //! An engine consists of parts, each with fields and methods of its own. A part gets as arguments
 //! the other parts that it needs: mostly the partitions and their `Context`.
 
+mod backup;
 mod caught_up;
 mod clients;
 mod defrag;
@@ -23,29 +24,31 @@ mod partitions;
 mod peers;
 mod prefetch;
 mod recovery;
+mod reshard;
 mod rewrite;
 mod ring;
 mod transactions;
 mod turn;
+pub(super) mod users;
 mod view;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::budget::Books;
+use crate::budget::Accounts;
 use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
 use crate::config::EngineConfig;
 use crate::context::read_queue::ReadQueue;
 use crate::context::{Context, Receipts, Shortages};
 use crate::event::Event;
-use crate::ids::{ClientId, Index, Life, PartitionId};
+use crate::ids::{Boot, ClientId, Index, PartitionId};
 use crate::message::Lines;
 use crate::outputs::Outputs;
 use crate::peers::Peers;
 use crate::ring::Ring;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::session::Sessions;
 use crate::time::{Instant, Now};
 use crate::wal::Wal;
@@ -103,20 +106,20 @@ pub struct Engine {
 struct Shared {
     config: EngineConfig,
     shortages: Shortages,
-    books: Books,
+    accounts: Accounts,
     ring: Arc<Ring>,
-    life: Life,
-    /// Whether the number of this life is on disk. Before that, no message may bear it.
+    boot: Boot,
+    /// Whether the number of this boot is on disk. Before that, no message may bear it.
     begun: bool,
-    /// The latest life of this node that another node has reported.
-    outlived: Life,
+    /// The latest boot of this node that another node has reported.
+    outlived: Boot,
     /// Both clocks. The wall clock shows at most the latest believable time.
     now: Now,
     peers: Peers,
     wal: Wal,
     sessions: Sessions,
     read_queue: ReadQueue,
-    chance: Chance,
+    rng: Rng,
     counts: Counts,
     scratch: Vec<u8>,
     pool: BufferPool,
@@ -128,7 +131,7 @@ struct Shared {
     visited: Cell<usize>,
     /// Long messages to and from other nodes.
     lines: Lines,
-    /// Answers to queries of this engine, as frames.
+    /// Replies to queries of this engine, as frames.
     inbox: Vec<u8>,
     interpreter: Interpreter,
     /// Messages of scripts that are not sent yet.
@@ -140,15 +143,15 @@ impl Shared {
     fn context<'a>(&'a mut self, out: &'a mut Outputs) -> Context<'a> {
         Context {
             now: self.now,
-            life: self.life,
+            boot: self.boot,
             begun: self.begun,
             config: &self.config,
             shortages: self.shortages,
-            books: &self.books,
+            accounts: &self.accounts,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,
             peers: &mut self.peers,
-            chance: &mut self.chance,
+            rng: &mut self.rng,
             wal: &mut self.wal,
             sessions: &mut self.sessions,
             read_queue: &mut self.read_queue,
@@ -201,8 +204,8 @@ impl Engine {
     }
 
     /// The number of this run of the process.
-    pub fn life(&self) -> Life {
-        self.shared.life
+    pub fn boot(&self) -> Boot {
+        self.shared.boot
     }
 
     /// The ring that this engine follows.
@@ -231,8 +234,8 @@ impl Engine {
     }
 
     /// The shares of this engine's holders of memory, and what they hold.
-    pub fn books(&self) -> &Books {
-        &self.shared.books
+    pub fn accounts(&self) -> &Accounts {
+        &self.shared.accounts
     }
 
     /// Clients connected to this engine.

@@ -7,14 +7,13 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::task::Poll;
 
-use crate::budget::{Books, Holder};
+use crate::budget::{Accounts, Holder};
 use crate::bytes::BufferPool;
 use crate::command::Interpreter;
 use crate::command::connection::Settings;
 use crate::config::EngineConfig;
 use crate::context::{Counts, Shortages};
 use crate::engine::clients::Clients;
-use crate::engine::clients::users::users_copy::UsersCopy;
 use crate::engine::defrag::Defrag;
 use crate::engine::disk::Disk;
 use crate::engine::inbound::Inbound;
@@ -27,15 +26,16 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::heartbeats::Heartbeats;
 use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
+use crate::engine::users::users_copy::UsersCopy;
 use crate::engine::{Engine, Shared, eventual};
-use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, Epoch, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
-use crate::peers::{OwnLives, Peers};
+use crate::peers::{OwnBoots, Peers};
 
 use crate::replica::{Replica, Restore};
 use crate::ring::{Member, Ring};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::session::Sessions;
 use crate::store::Store;
 use crate::time::Now;
@@ -158,14 +158,14 @@ impl Recovery {
 
     /// Takes the content of the file in [`Recovery::wants`]; `None` if nothing of it can be read.
     pub fn feed<'f>(&mut self, file: impl Into<FileContent<'f>>) -> Result<(), WalError> {
-        self.feed_piece(file, true)
+        self.feed_chunk(file, true)
     }
 
-    /// Takes the next piece of that file, of any size. [`FileContent::unreadable`] counts from the
-    /// start of the piece. Snapshots are loaded piece by piece; a segment is put together first.
-    pub fn feed_piece<'f>(
+    /// Takes the next chunk of that file, of any size. [`FileContent::unreadable`] counts from the
+    /// start of the chunk. Snapshots are loaded piece by piece; a segment is put together first.
+    pub fn feed_chunk<'f>(
         &mut self,
-        piece: impl Into<FileContent<'f>>,
+        chunk: impl Into<FileContent<'f>>,
         is_last: bool,
     ) -> Result<(), WalError> {
         // Outlines build no keys.
@@ -175,7 +175,7 @@ impl Recovery {
         let Self { config, wal, begins_with, loaded, .. } = self;
         let budget = &config.budget;
         let loading = &mut Loading { config, budget, ring: begins_with.as_ref(), loaded };
-        wal.feed_piece(&piece.into(), is_last, loading)?;
+        wal.feed_chunk(&chunk.into(), is_last, loading)?;
         if self.salvages_all {
             self.spare_shared_partitions();
         }
@@ -221,9 +221,9 @@ impl Recovery {
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
         let Self { config, first, me, seed, wal, mut loaded, .. } = self;
-        let mut chance = Chance::new(seed, 1);
+        let mut rng = Rng::new(seed, 1);
         let begin = Beginning {
-            salt: chance.bits() as u32,
+            salt: rng.bits() as u32,
             peers: first.row(first.partitioning().first()).target.len() > 1,
             fsync: config.fsync,
             sync_every: config.timing.sync_every,
@@ -236,7 +236,7 @@ impl Recovery {
         let mut partitions = eventual::recover(
             &ring,
             (&mut found, loaded.eventual),
-            (&config, wal.life(), &mut chance),
+            (&config, wal.boot(), &mut rng),
             &mut out.events,
         )?;
         for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
@@ -266,7 +266,7 @@ impl Recovery {
             follower.save_again(ring.clone());
         }
         let config = EngineConfig { accept_loss: self.accepts_later_loss, ..config };
-        Ok(assemble(config, (ring, follower, users), chance, partitions, wal, now))
+        Ok(assemble(config, (ring, follower, users), rng, partitions, wal, now))
     }
 }
 
@@ -299,7 +299,7 @@ fn has_data(own: &RecoveredPartition) -> bool {
 fn assemble(
     config: EngineConfig,
     (ring, follower, users): (Ring, RingFollower, UsersCopy),
-    chance: Chance,
+    rng: Rng,
     partitions: Vec<Partition>,
     wal: Wal,
     now: Now,
@@ -310,8 +310,8 @@ fn assemble(
     let mut peers = Peers::new([].into_iter(), now.mono);
     let mut replicas = partitions.iter().filter_map(|partition| partition.replica.as_ref());
     let is_substitute = replicas.all(|replica| replica.base.raft().damaged());
-    peers.own_lives = OwnLives::new(wal.previous_life(), is_substitute);
-    peers.recall_lives(wal.own_lives(), wal.note_on_lives());
+    peers.own_boots = OwnBoots::new(wal.previous_boot(), is_substitute);
+    peers.recall_boots(wal.own_boots(), wal.note_on_boots());
     let mut engine = Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),
@@ -331,14 +331,14 @@ fn assemble(
         wake: now.mono,
         failed: false,
         shared: Shared {
-            life: wal.life(),
+            boot: wal.boot(),
             begun: false,
-            outlived: Life(0),
+            outlived: Boot(0),
             now,
             peers,
             wal,
             sessions: Sessions::default(),
-            chance,
+            rng,
             counts: Counts::default(),
             scratch: Vec::new(),
             pool: BufferPool::up_to(budget.spare_buffer()),
@@ -353,7 +353,7 @@ fn assemble(
             receipts: <_>::default(),
             read_queue: <_>::default(),
             shortages: Shortages::default(),
-            books: Books::new(budget),
+            accounts: Accounts::new(budget),
             config,
         },
     };

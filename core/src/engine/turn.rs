@@ -13,7 +13,7 @@ use crate::engine::partitions::{Partition, leads};
 use crate::engine::peers::{leaders, relay};
 use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
-use crate::ids::{ClientId, Life, NodeId, PartitionId};
+use crate::ids::{Boot, ClientId, NodeId, PartitionId};
 use crate::message::{
     self, AppendEntries, AppendRefused, AppendReply, AskRepairs, Eventual, Fragment, Heartbeat,
     InstallSnapshot, InstallSnapshotReply, Message, Repairs, RequestVote, RequestVoteReply,
@@ -209,30 +209,30 @@ impl Turn<'_> {
         Ok(())
     }
 
-    /// Takes a piece of a long message.
-    fn on_piece(&mut self, from: NodeId, piece: &Fragment<'_>) -> Result<(), Malformed> {
+    /// Takes a fragment of a long message.
+    fn on_fragment(&mut self, from: NodeId, fragment: &Fragment<'_>) -> Result<(), Malformed> {
         let context = &mut self.engine.shared.context(self.out);
-        if piece.from == 0 && message::is_too_long(piece.bytes, &context.config.limits) {
+        if fragment.from == 0 && message::is_too_long(fragment.bytes, &context.config.limits) {
             return Err(Malformed);
         }
-        match self.engine.inbound.screen(from, piece, context) {
+        match self.engine.inbound.screen(from, fragment, context) {
             Verdict::Keep => {}
             Verdict::Skip => return Ok(()),
             Verdict::Refuse(command) => return self.on_message(from, &command),
         }
-        match context.take_piece(from, piece) {
-            Some(frame) if message::is_answer(&frame) => open_apart(from, frame, context),
+        match context.take_fragment(from, fragment) {
+            Some(frame) if message::is_reply(&frame) => open_apart(from, frame, context),
             Some(frame) => return self.on_long_message(from, frame),
             None => {}
         }
         Ok(())
     }
 
-    /// Until this life is on disk, the recovered log may be lost, so nothing is promised. And
-    /// before its first heartbeat, `from` may know of a later life here.
+    /// Until this boot is on disk, the recovered log may be lost, so nothing is promised. And
+    /// before its first heartbeat, `from` may know of a later boot here.
     fn listens_to(&self, from: NodeId) -> bool {
         let shared = &self.engine.shared;
-        shared.begun && shared.peers.peer(from).is_some_and(|peer| peer.life != Life(0))
+        shared.begun && shared.peers.peer(from).is_some_and(|peer| peer.boot != Boot(0))
     }
 
     fn on_message(&mut self, from: NodeId, message: &Message<'_>) -> Result<(), Malformed> {
@@ -263,7 +263,7 @@ impl Turn<'_> {
                 })?;
             }
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
-            Message::Room(room, serial) => self.on_room(from, room, serial),
+            Message::Headroom(headroom, serial) => self.on_headroom(from, headroom, serial),
             Message::NeedsDisks(id) => context.hear_need_of_disks(id),
             Message::Permit(permit) => large_items.on_message(from, permit, context),
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
@@ -271,23 +271,23 @@ impl Turn<'_> {
             Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),
             Message::Accesses(id, hashes) => partitions.on_accesses(id, hashes, context)?,
             Message::AskLeads => leads::list(from, partitions, context),
-            Message::Leads { life, pairs } => {
-                heartbeats.leads.answered(from);
-                leads::take_list(from, life, pairs, partitions, context)?;
+            Message::Leads { boot, pairs } => {
+                heartbeats.leads.replied(from);
+                leads::take_list(from, boot, pairs, partitions, context)?;
             }
             Message::Leading(pairs) => leaders::hear(from, pairs, partitions, context)?,
             Message::AskRing => ring.note_question(from),
             Message::Ring(bytes) => ring.receive(bytes, context)?,
             Message::RingChanges(bytes) => planner.take(Change::decode(bytes)?),
-            Message::AskUsers => clients.users.answer(from, context),
+            Message::AskUsers => clients.users.reply(from, context),
             Message::StoredUsers(bytes) => clients.users.take_stored(bytes)?,
             Message::Eventual(id, body) => partitions.on_eventual((from, id), &body, context)?,
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
-            Message::Piece(piece) => return self.on_piece(from, &piece),
+            Message::Fragment(fragment) => return self.on_fragment(from, &fragment),
             Message::Forward(forward) if ring.former.has_passed(from, &forward) => {}
             Message::Forward(forward) => partitions.on_forward(from, &forward, context)?,
-            Message::Answer(answer) => partitions.on_answer(&answer, context),
+            Message::ForwardReply(response) => partitions.on_reply(&response, context),
             Message::AskSubscribers { partition, term } => {
                 context.list_subscribers(from, partition, term);
             }
@@ -295,7 +295,7 @@ impl Turn<'_> {
             Message::Published(published) => context.on_published(from, &published),
             Message::Delivery(delivery) => context.on_delivery(from, delivery),
             Message::Audience(report) => clients.audience.take(from, report, context)?,
-            Message::AskAudience => clients.audience.answer(from, context),
+            Message::AskAudience => clients.audience.reply(from, context),
             Message::Clients(about) => clients.on_other_node(from, about, partitions, context)?,
             Message::Everywhere(update) => clients.on_update(Way::Node(from), &update, context)?,
             Message::MessagesLost
@@ -310,19 +310,19 @@ impl Turn<'_> {
     }
 
     fn on_heartbeat(&mut self, from: NodeId, heartbeat: Heartbeat<'_>) {
-        if self.engine.check_life(from, &heartbeat, self.out) {
+        if self.engine.check_boot(from, &heartbeat, self.out) {
             let Engine { shared, partitions, heartbeats, ring, .. } = &mut *self.engine;
             let context = &mut shared.context(self.out);
             heartbeats.on_heartbeat(from, heartbeat, partitions, context);
             context.drop_abandoned_frames(from);
-            // Until this life is on disk, the peer ignores the question.
+            // Until this boot is on disk, the peer ignores the question.
             if context.begun {
                 ring.hear(from, heartbeat.epoch, context);
             }
         }
     }
 
-    /// All pieces of a long message are here.
+    /// All fragments of a long message are here.
     fn on_long_message(&mut self, from: NodeId, frame: Vec<u8>) -> Result<(), Malformed> {
         let frame = Bytes::from(frame);
         match message::decode_long(&frame, &mut Rope::default())? {
@@ -356,7 +356,7 @@ impl Turn<'_> {
 
 /// Other threads.
 impl Turn<'_> {
-    /// A piece of [`Outputs::work`] is done.
+    /// A part of [`Outputs::work`] is done.
     pub fn work_done(&mut self, done: WorkDone) {
         let Engine { shared, partitions, planner, clients, failed: false, .. } = &mut *self.engine
         else {
@@ -376,15 +376,15 @@ impl Turn<'_> {
                     partitions.touch(id);
                 }
             }
-            Done::Piece { partition, number, piece, visited } => {
+            Done::WriteSet { partition, number, write_set, visited } => {
                 if let Some(replica) = partitions.replica_mut(partition) {
-                    replica.on_piece_done(number, *piece, visited);
+                    replica.on_write_set_done(number, *write_set, visited);
                     partitions.touch(partition);
                 }
             }
-            Done::Room { partition, number, bytes } => {
+            Done::Headroom { partition, number, bytes } => {
                 if let Some(replica) = partitions.replica_mut(partition) {
-                    replica.on_script_room(number, bytes);
+                    replica.on_script_headroom(number, bytes);
                     partitions.touch(partition);
                 }
             }
@@ -398,7 +398,7 @@ impl Turn<'_> {
                 if let Some(replica) = partitions.replica_mut(partition) {
                     replica.on_draft_done(number, draft, context);
                 }
-                for id in context.peers.rooms.long_drafts.end().into_iter().chain([partition]) {
+                for id in context.peers.headrooms.long_drafts.end().into_iter().chain([partition]) {
                     if partitions.replica(id).is_some() {
                         partitions.touch(id);
                     }
@@ -411,18 +411,18 @@ impl Turn<'_> {
                     replica.on_write_done(*write, context);
                 }
             }
-            Done::Answer { ticket, bytes } => {
-                clients.memory.owes_receipt = context.sessions.room.is_limited();
-                context.answer_long(Origin::Client(ticket), bytes);
+            Done::ForwardReply { ticket, bytes } => {
+                clients.memory.owes_receipt = context.sessions.headroom.is_limited();
+                context.reply_to_long(Origin::Client(ticket), bytes);
             }
-            Done::Opened { opening, answer: Ok((answer, bytes)) } => {
+            Done::Opened { opening, reply: Ok((reply, bytes)) } => {
                 context.lines.end_opening(opening);
-                partitions.on_long_answer(&answer, bytes, context);
+                partitions.on_long_reply(&reply, bytes, context);
             }
-            Done::Twin { name, origin, bytes } => context.answer_twin(name, origin, bytes),
+            Done::Twin { name, origin, bytes } => context.reply_to_twin(name, origin, bytes),
             Done::Plan(plan) => planner.take_plan(plan),
             Done::Freed => {}
-            Done::Opened { opening, answer: Err(Malformed) } => {
+            Done::Opened { opening, reply: Err(Malformed) } => {
                 context.lines.end_opening(opening);
                 context.counts.malformed += 1;
                 context.out.events.push(Event::PeerMalformed { from: opening.from });
@@ -472,7 +472,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Takes a command. Answers of one client leave in the order of its commands.
+    /// Takes a command. Replies of one client leave in the order of its commands.
     pub fn request(&mut self, client: ClientId, args: &Args<'_>) -> Admission {
         let Engine { shared, partitions, clients, failed: false, .. } = &mut *self.engine else {
             return Admission::Taken;
@@ -510,7 +510,7 @@ impl Turn<'_> {
     }
 
     /// A client sends no more commands. It is closed once all of them are answered. A complaint
-    /// becomes its last answer.
+    /// becomes its last reply.
     pub fn client_ended(&mut self, client: ClientId, complaint: Option<&str>) {
         let Engine { shared, clients, .. } = &mut *self.engine;
         clients.parked.blocked.end(client, false, shared.now.mono);
@@ -534,7 +534,7 @@ impl Turn<'_> {
         }
     }
 
-    /// A client has disconnected. Its answers are dropped.
+    /// A client has disconnected. Its replies are dropped.
     pub fn client_gone(&mut self, client: ClientId) {
         let Engine { shared, partitions, clients, .. } = &mut *self.engine;
         clients.close(client, partitions, &mut shared.context(self.out));
@@ -577,7 +577,7 @@ impl<'t> Turn<'t> {
             heartbeats.begin(context.now.mono);
             partitions.each(context, Partition::begin);
         }
-        engine.shared.sessions.send_long_answers(out);
+        engine.shared.sessions.send_long_replies(out);
         Self { engine, out }
     }
 
@@ -591,7 +591,7 @@ impl<'t> Turn<'t> {
         partitions.each(&mut shared.context(self.out), Partition::retire);
     }
 
-    /// The answer to a [`DiskRead`](crate::DiskRead). After an error, `bytes` is what could
+    /// The reply to a [`DiskRead`](crate::DiskRead). After an error, `bytes` is what could
     /// be read, perhaps nothing. The engine checks them, and never stops because of them.
     pub fn disk_read(&mut self, token: ReadToken, bytes: &[u8]) {
         if let Engine { shared, partitions, failed: false, .. } = &mut *self.engine {
@@ -627,7 +627,7 @@ impl<'t> Turn<'t> {
     /// Ends the turn: due timers, each touched partition once, then the log once for all of them.
     pub fn finish(mut self) {
         if self.engine.shared.lines.has_local() && !self.engine.failed {
-            self.send_local_pieces();
+            self.send_local_fragments();
         }
         let Self { engine, out } = self;
         if engine.failed {

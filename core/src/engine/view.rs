@@ -12,6 +12,7 @@ use crate::engine::partitions::Partition;
 use crate::engine::{Engine, Shared};
 use crate::entry;
 use crate::eventual::first_of;
+use crate::headroom::Occupancy;
 use crate::ids::{Index, KEYSPACES, Key, Keyspace, NodeId, PartitionId, Term};
 use crate::latency::Histogram;
 use crate::message;
@@ -20,7 +21,6 @@ use crate::placement::Partitioning;
 use crate::quorum::Config;
 use crate::raft::{Leading, Role, Side};
 use crate::replica::{Replica, Rounds};
-use crate::room::Occupancy;
 use crate::session::{Kind, RecentError};
 use crate::store::Store;
 use crate::time::{Instant, Span, Stamp, WallTime};
@@ -84,7 +84,7 @@ impl<'e> ReplicaView<'e> {
     /// Whether its leader gets entries committed. A leader that does not cannot serve clients.
     pub fn commits(&self) -> bool {
         let Shared { now, config, .. } = &self.engine.shared;
-        self.replica.base.raft().commits(now.mono, config.timing.patience)
+        self.replica.base.raft().commits(now.mono, config.timing.request_timeout)
     }
 
     /// Whether it is damaged, and its leader seems to lack a majority without it.
@@ -183,9 +183,9 @@ impl<'e> ReplicaView<'e> {
         self.replica.base.raft().config_at(index)
     }
 
-    /// The bytes of the answers that it keeps for forwarded writes.
-    pub fn answer_bytes(&self) -> usize {
-        self.replica.answers.bytes()
+    /// The bytes of the replies that it keeps for forwarded writes.
+    pub fn reply_bytes(&self) -> usize {
+        self.replica.replies.bytes()
     }
 
     /// The bytes of the write in parts that it cannot apply yet, because the last part is missing.
@@ -377,8 +377,8 @@ impl Engine {
         self.shared.sessions.tally.latency()
     }
 
-    /// Whether a client waits for the answer to a command that the engine has taken.
-    pub fn owes_answers(&self) -> bool {
+    /// Whether a client waits for the reply to a command that the engine has taken.
+    pub fn owes_replies(&self) -> bool {
         self.shared.sessions.iter().any(|(_, client)| client.pending() > 0)
     }
 

@@ -1,6 +1,6 @@
 //! The format of an entry of a partition's log: `kind u8 | stamp u64 | body`.
 //!
-//! The body of a batch is its operations back to back: `forwarded u8 | (node u32 | life u64 |
+//! The body of a batch is its operations back to back: `forwarded u8 | (node u32 | boot u64 |
 //! number u64 | settled u64 | proto u8)? | length u32 | operation`. [`crate::command::encode`]
 //! writes an operation. The body of a configuration is its three lists of nodes, its lease and its
 //! epoch. Other entries have no body.
@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_u8, put_u32, put_u64};
 pub(crate) use crate::entry::operations::Operations;
-use crate::ids::{Life, NodeId};
+use crate::ids::{Boot, NodeId};
 use crate::message::{Sequence, put_proto, put_sequence, take_proto, take_sequence};
 use crate::quorum::Config;
 use crate::resp::Proto;
@@ -74,10 +74,10 @@ pub(crate) struct Forwarded {
 }
 
 impl Forwarded {
-    /// Whether this life of a node has sent it.
+    /// Whether this boot of a node has sent it.
     #[inline]
-    pub(crate) fn is_of(&self, node: NodeId, life: Life) -> bool {
-        self.node == node && self.sequence.life == life
+    pub(crate) fn is_of(&self, node: NodeId, boot: Boot) -> bool {
+        self.node == node && self.sequence.boot == boot
     }
 }
 

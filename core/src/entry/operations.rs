@@ -12,13 +12,13 @@ pub(crate) struct Operations {
     parts: Vec<u8>,
     awaits_rest: bool,
     /// The bytes of a batch that it joins at most.
-    most: Option<usize>,
+    max: Option<usize>,
 }
 
 impl Operations {
-    /// Reads only the operations in about the first `most` bytes of a batch.
-    pub(crate) fn within(most: usize) -> Self {
-        Self { most: Some(most), ..Self::default() }
+    /// Reads only the operations in about the first `max` bytes of a batch.
+    pub(crate) fn within(max: usize) -> Self {
+        Self { max: Some(max), ..Self::default() }
     }
 
     /// The stamp and the operations of the next entry. A large batch counts at its last part.
@@ -30,8 +30,8 @@ impl Operations {
         if !core::mem::replace(&mut self.awaits_rest, kind == Kind::Part) {
             self.parts.clear();
         }
-        let has_room = self.most.is_none_or(|most| self.parts.len() < most);
-        if matches!(kind, Kind::Part | Kind::Rest) && has_room {
+        let has_headroom = self.max.is_none_or(|max| self.parts.len() < max);
+        if matches!(kind, Kind::Part | Kind::Rest) && has_headroom {
             self.parts.extend_from_slice(body);
         }
         let mut reader = Reader::new(match kind {

@@ -28,9 +28,9 @@ impl Backlog {
         self.bytes
     }
 
-    /// Keeps a batch, unless `most` bytes wait already. Anti-entropy replaces a dropped one.
-    pub(super) fn push(&mut self, from: NodeId, batch: Cow<'_, [u8]>, most: usize) {
-        if self.bytes < most {
+    /// Keeps a batch, unless `max` bytes wait already. Anti-entropy replaces a dropped one.
+    pub(super) fn push(&mut self, from: NodeId, batch: Cow<'_, [u8]>, max: usize) {
+        if self.bytes < max {
             self.bytes += batch.len();
             self.batches.push_back((from, batch.into_owned()));
         }

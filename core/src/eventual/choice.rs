@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 
 use crate::context::Context;
 use crate::eventual::home;
-use crate::ids::{Epoch, Life, NodeId, PartitionId};
+use crate::ids::{Boot, Epoch, NodeId, PartitionId};
 use crate::peers::Peer;
 use crate::time::{Instant, Span};
 
@@ -16,8 +16,8 @@ pub(super) struct Choice {
     /// writes.
     chosen: Option<NodeId>,
     /// Nodes without a filled replica. They are tried again once no other is left, and after a
-    /// pause. So a command notices that all have refused, however long their answers take.
-    /// A refusal ends with the life of its node.
+    /// pause. So a command notices that all have refused, however long their replies take.
+    /// A refusal ends with the boot of its node.
     refused: BTreeMap<NodeId, Refusal>,
     retry_at: Instant,
     /// When commands first found no replica, and when last.
@@ -28,7 +28,7 @@ pub(super) struct Choice {
 
 #[derive(Debug)]
 struct Refusal {
-    life: Option<Life>,
+    boot: Option<Boot>,
     /// The node is no home until then. All nodes have to return to one that serves again.
     until: Instant,
 }
@@ -67,11 +67,11 @@ impl Choice {
         })
     }
 
-    /// Contacts the row, and forgets the refusals of former lives. Returns [`Self::known_at`].
+    /// Contacts the row, and forgets the refusals of former boots. Returns [`Self::known_at`].
     fn prepare(&mut self, id: PartitionId, context: &mut Context<'_>) -> Epoch {
         let ring = context.ring;
         ring.row(id).nodes().for_each(|node| context.need(node));
-        self.refused.retain(|node, refusal| refusal.life == life_of(*node, context));
+        self.refused.retain(|node, refusal| refusal.boot == boot_of(*node, context));
         *self.known_at.get_or_insert(ring.epoch())
     }
 
@@ -103,13 +103,13 @@ impl Choice {
     /// A node has no filled replica, or is about to stop.
     pub(super) fn note_refusal(&mut self, node: NodeId, stops: bool, context: &Context<'_>) {
         self.retry_at = context.now.mono.plus(context.config.timing.resend_every);
-        let life = life_of(node, context);
+        let boot = boot_of(node, context);
         // That is sooner than a replica which has begun to serve ends its wait as the home.
         let soon = context.now.mono.plus(context.config.timing.heartbeat_every);
         let until = if stops { Instant(u64::MAX) } else { soon };
-        let earlier = self.refused.get(&node).filter(|it| it.life == life);
+        let earlier = self.refused.get(&node).filter(|it| it.boot == boot);
         let until = earlier.map_or(until, |it| it.until.max(until));
-        self.refused.insert(node, Refusal { life, until });
+        self.refused.insert(node, Refusal { boot, until });
     }
 
     /// A replica serves, here or on another node.
@@ -136,8 +136,8 @@ impl Choice {
 /// Whether commands may go to another node, whose ring has to have the epoch `known_at`.
 fn is_in_reach(node: NodeId, id: PartitionId, known_at: Epoch, context: &Context<'_>) -> bool {
     // A doubted node may have restarted. Until its next heartbeat, commands would name the former
-    // life, and the news of the restart would put their outcome in doubt.
-    let is_known = |peer: &Peer| !peer.doubted && peer.life.0 != 0 && peer.epoch >= known_at;
+    // boot, and the news of the restart would put their outcome in doubt.
+    let is_known = |peer: &Peer| !peer.doubted && peer.boot.0 != 0 && peer.epoch >= known_at;
     context.peers.connected(node)
         && !is_too_slow(node, id, context)
         && context.peers.peer(node).is_some_and(is_known)
@@ -154,15 +154,16 @@ fn is_appearing(node: NodeId, context: &Context<'_>) -> bool {
 }
 
 /// Whether commands should avoid a node, which may be this one: another replica has a much faster
-/// disk, or a sync outlasts the patience of clients.
+/// disk, or a sync outlasts the request timeout of clients.
 #[inline]
 pub(super) fn is_too_slow(node: NodeId, id: PartitionId, context: &Context<'_>) -> bool {
     let disks = context.peers.disks(context.config.node, context.now.mono);
-    let hangs = || disks.of(node).is_some_and(|it| it.waiting >= context.config.timing.patience);
+    let hangs =
+        || disks.of(node).is_some_and(|it| it.waiting >= context.config.timing.request_timeout);
     let has_faster = || context.ring.row(id).nodes().any(|other| disks.outpaces(other, node));
     disks.is_stalled(node) && (hangs() || has_faster())
 }
 
-fn life_of(node: NodeId, context: &Context<'_>) -> Option<Life> {
-    context.peers.peer(node).map(|peer| peer.life)
+fn boot_of(node: NodeId, context: &Context<'_>) -> Option<Boot> {
+    context.peers.peer(node).map(|peer| peer.boot)
 }

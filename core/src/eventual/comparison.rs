@@ -1,9 +1,9 @@
-//! One comparison, at the replica that learns (R11 to R13). No piece depends on a state of the
+//! One comparison, at the replica that learns (R11 to R13). No chunk depends on a state of the
 //! source, but each says where the next one begins. So to hide a long round trip, the comparison
-//! splits into *sections*, in each of which it asks for one piece after the other.
+//! splits into *sections*, in each of which it asks for one chunk after the other.
 //!
 //! **Invariant: the sections cover exactly the cells that are not compared yet, and a section keeps
-//! its end while it keeps its position.** So no late piece reaches into the cells of another
+//! its end while it keeps its position.** So no late chunk reaches into the cells of another
 //! section.
 
 use alloc::collections::BTreeMap;
@@ -15,25 +15,25 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::bytes::Malformed;
 use crate::context::Context;
 use crate::context::window::{Departure, Window};
-use crate::crdt::{Crdt, Position, Receiving, start_of_piece};
+use crate::crdt::{Crdt, Position, Receiving, start_of_chunk};
 use crate::dots::Actor;
 use crate::event::Event;
 use crate::eventual::log::Log;
 use crate::eventual::rounds::Offer;
+use crate::headroom::{Lack, Resource};
 use crate::ids::{NodeId, PartitionId};
 use crate::message::{Eventual, Message};
-use crate::room::{Lack, Resource};
 use crate::store::Text;
 use crate::time::Instant;
 
 /// The most sections that ask at once. A source of an earlier release answers all of them in one
 /// turn.
-pub(super) const MOST_SECTIONS: usize = 48;
+pub(super) const MAX_SECTIONS: usize = 48;
 
 /// A comparison with the replica that sent a summary.
 #[derive(Debug)]
 pub(super) struct Comparison {
-    /// Random, so that no piece of an earlier process fits.
+    /// Random, so that no chunk of an earlier process fits.
     number: u64,
     offer: Offer,
     /// In the order of their cells.
@@ -47,11 +47,11 @@ pub(super) struct Comparison {
     has_skipped: bool,
     /// It ends then, unless the source answers first.
     until: Instant,
-    /// Records that it has added and removed, and bytes of all requests and pieces.
+    /// Records that it has added and removed, and bytes of all requests and chunks.
     added: u64,
     removed: u64,
     bytes: u64,
-    /// The ranges of keys that these pieces have covered.
+    /// The ranges of keys that these chunks have covered.
     ranges: u64,
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct Progress {
 struct Section {
     rest: Range<Position>,
     ask_at: Instant,
-    /// The first request for its next piece.
+    /// The first request for its next chunk.
     asked: Option<Departure>,
     /// Whether it has left out its last request.
     is_put_off: bool,
@@ -86,14 +86,14 @@ impl Comparison {
         context.counts.eventual.comparisons += 1;
         let now = context.now.mono;
         Self {
-            number: context.chance.bits(),
+            number: context.rng.bits(),
             offer,
             sections: [Section::new(Position::default()..Position::END, now)].into(),
             width: 1,
             window: Window::default(),
             awaits_disk: false,
             has_skipped: false,
-            until: now.plus(context.config.timing.patience),
+            until: now.plus(context.config.timing.request_timeout),
             added: 0,
             removed: 0,
             bytes: 0,
@@ -134,7 +134,7 @@ impl Comparison {
             .fold(self.until, Instant::min)
     }
 
-    /// Asks for the next pieces if that is due, or asks again. A routine comparison gives a slow
+    /// Asks for the next chunks if that is due, or asks again. A routine comparison gives a slow
     /// disk a pause. Others go on once it has room, since writes of level `majority` may wait.
     pub(super) fn ask(
         &mut self,
@@ -145,16 +145,16 @@ impl Comparison {
     ) {
         let now = context.now.mono;
         let config = context.config;
-        let has_room = log.has_room(config.limits.snapshot_bytes);
-        let resumes = self.awaits_disk && has_room;
+        let has_headroom = log.has_headroom(config.limits.snapshot_bytes);
+        let resumes = self.awaits_disk && has_headroom;
         let is_due = |section: &Section| section.ask_at <= now || resumes && section.is_put_off;
         if !self.sections.iter().take(self.width).any(is_due) {
             return;
         }
-        self.awaits_disk = !has_room && !self.offer.is_routine;
-        let rooms = &context.peers.rooms;
-        let awaits_eviction = rooms.is_overfull()
-            && rooms.lack(config.node, now, config.timing.patience)
+        self.awaits_disk = !has_headroom && !self.offer.is_routine;
+        let headrooms = &context.peers.headrooms;
+        let awaits_eviction = headrooms.is_overfull()
+            && headrooms.lack(config.node, now, config.timing.request_timeout)
                 == Some(Lack::ForNow(Resource::Memory));
         if self
             .sections
@@ -169,7 +169,7 @@ impl Comparison {
         }
         let comparison = self.number;
         let source = self.offer.head.actor;
-        let waits = !has_room || awaits_eviction;
+        let waits = !has_headroom || awaits_eviction;
         let mut bytes = 0;
         for section in self.sections.iter_mut().take(self.width).filter(|section| is_due(section)) {
             section.ask_at = self.window.resend_at(context);
@@ -179,7 +179,7 @@ impl Comparison {
                 let mut ask = Vec::new();
                 crdt.ask_within(section.rest.clone(), &mut ask);
                 bytes += ask.len();
-                let message = Eventual::AskPiece { comparison, source, ask: &ask };
+                let message = Eventual::AskChunk { comparison, source, ask: &ask };
                 context.send_eventual(self.offer.from, id, message);
             }
         }
@@ -196,38 +196,38 @@ impl Comparison {
 
     /// One of the two replicas is busy, so the silence until now does not count.
     pub(super) fn wait_longer(&mut self, context: &Context<'_>) {
-        self.until = context.now.mono.plus(context.config.timing.patience);
+        self.until = context.now.mono.plus(context.config.timing.request_timeout);
     }
 
-    /// Takes a piece, and returns its entry for the log, which may be empty. Nothing changes if it
+    /// Takes a chunk, and returns its entry for the log, which may be empty. Nothing changes if it
     /// is malformed, or is not the next one of a section.
     pub(super) fn take(
         &mut self,
-        piece: &[u8],
+        chunk: &[u8],
         crdt: &mut Crdt,
         receiving: Receiving,
         context: &mut Context<'_>,
     ) -> Result<Vec<u8>, Malformed> {
         let mut entry = Vec::new();
-        let position = &start_of_piece(piece)?;
+        let position = &start_of_chunk(chunk)?;
         let Some(place) = self.sections.iter().position(|section| section.rest.start == *position)
         else {
             return Ok(entry);
         };
-        let taken = crdt.receive_piece(position, piece, &self.offer.seen, receiving, &mut entry)?;
+        let taken = crdt.receive_chunk(position, chunk, &self.offer.seen, receiving, &mut entry)?;
         let Some((taken, has_skipped)) = taken else { return Ok(entry) };
         self.has_skipped |= has_skipped;
-        context.peers.rooms.note_stored(entry.len());
+        context.peers.headrooms.note_stored(entry.len());
         self.added += taken.added;
         self.removed += taken.removed;
         context.counts.eventual.added += taken.added;
         context.counts.eventual.removed += taken.removed;
-        self.count_bytes(piece.len(), context);
-        self.go_on(place, taken.next.unwrap_or(Position::END), piece.len(), context);
+        self.count_bytes(chunk.len(), context);
+        self.go_on(place, taken.next.unwrap_or(Position::END), chunk.len(), context);
         Ok(entry)
     }
 
-    /// A section has got a piece of some `bytes`, which ends at `next`. The rest of it splits if
+    /// A section has got a chunk of some `bytes`, which ends at `next`. The rest of it splits if
     /// the window has room for more sections.
     fn go_on(&mut self, place: usize, next: Position, bytes: usize, context: &mut Context<'_>) {
         let now = context.now.mono;
@@ -236,9 +236,9 @@ impl Comparison {
         self.ranges += next.min(rest.end).ranges_since(rest.start) as u64;
         asked.inspect(|departure| self.window.arrive(*departure, bytes, now));
         let usual = bytes.max(config.limits.chunk_bytes);
-        self.width = self.window.pieces(usual, context).min(MOST_SECTIONS);
+        self.width = self.window.chunks(usual, context).min(MAX_SECTIONS);
         let mut ask_at = context.pace(bytes);
-        self.until = ask_at.max(now).plus(config.timing.patience);
+        self.until = ask_at.max(now).plus(config.timing.request_timeout);
         if next >= rest.end {
             return;
         }
@@ -274,7 +274,7 @@ impl Comparison {
     }
 }
 
-/// A request for a piece, at the source.
+/// A request for a chunk, at the source.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked<'a> {
     pub(super) from: NodeId,
@@ -283,17 +283,17 @@ pub(super) struct Asked<'a> {
     pub(super) ask: &'a [u8],
 }
 
-/// The piece that each node got last. Only repeated requests wait for an empty line. Otherwise long
+/// The chunk that each node got last. Only repeated requests wait for an empty line. Otherwise long
 /// summaries could keep a line busy, and a comparison waiting, for ever.
 #[derive(Debug, Default)]
 pub(super) struct SentDiffs {
-    /// A hash of the request, and the time by which the piece has arrived or is lost.
+    /// A hash of the request, and the time by which the chunk has arrived or is lost.
     last: BTreeMap<NodeId, (u64, Instant)>,
 }
 
 impl SentDiffs {
-    /// Sends a piece, if `crdt` is still the replica of the summary (R13).
-    pub(super) fn answer(
+    /// Sends a chunk, if `crdt` is still the replica of the summary (R13).
+    pub(super) fn reply(
         &mut self,
         id: PartitionId,
         Asked { from, comparison, source, ask }: Asked<'_>,
@@ -302,34 +302,34 @@ impl SentDiffs {
     ) -> Result<(), Malformed> {
         let now = context.now.mono;
         let config = context.config;
-        let most = config.limits.chunk_bytes;
-        let unsent = context.lines.unsent_answers(from);
+        let max = config.limits.chunk_bytes;
+        let unsent = context.lines.unsent_replies(from);
         let is_source = |crdt: &&Crdt| crdt.actor() == source;
         let request = xxh3_64_with_seed(ask, comparison);
         let is_repeated = self.last.get(&from).is_some_and(|it| it.0 == request && now < it.1);
-        let mut piece = Vec::new();
-        let answer = match crdt.filter(is_source) {
-            None => Eventual::NoPiece { comparison, ever: true },
-            // A long piece may still be on its way, and must not be sent once more.
+        let mut chunk = Vec::new();
+        let reply = match crdt.filter(is_source) {
+            None => Eventual::NoChunk { comparison, ever: true },
+            // A long chunk may still be on its way, and must not be sent once more.
             Some(crdt)
-                if crdt.is_busy() || context.clogged(from) || is_repeated && unsent > most =>
+                if crdt.is_busy() || context.clogged(from) || is_repeated && unsent > max =>
             {
-                Eventual::NoPiece { comparison, ever: false }
+                Eventual::NoChunk { comparison, ever: false }
             }
             Some(crdt) => {
-                let rope = crdt.share_piece(ask, most)?;
+                let rope = crdt.share_chunk(ask, max)?;
                 let arrives = now.plus(config.way_of((unsent + rope.len()) as u64));
-                self.last.insert(from, (request, arrives.plus(config.timing.patience)));
-                if rope.len() / 2 > most.max(Text::WHOLE_MOST) {
-                    let head = Eventual::PieceOfRange { comparison, piece: &[] };
+                self.last.insert(from, (request, arrives.plus(config.timing.request_timeout)));
+                if rope.len() / 2 > max.max(Text::MAX_WHOLE) {
+                    let head = Eventual::ChunkOfRange { comparison, chunk: &[] };
                     context.lines.push_sharing(from, &Message::Eventual(id, head), rope);
                     return Ok(());
                 }
-                rope.copy_to(&mut piece);
-                Eventual::PieceOfRange { comparison, piece: &piece }
+                rope.copy_to(&mut chunk);
+                Eventual::ChunkOfRange { comparison, chunk: &chunk }
             }
         };
-        context.send_eventual(from, id, answer);
+        context.send_eventual(from, id, reply);
         Ok(())
     }
 }

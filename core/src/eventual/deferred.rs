@@ -1,4 +1,4 @@
-//! Spreads the pieces of comparisons over turns. Making or taking one is about a millisecond of
+//! Spreads the chunks of comparisons over turns. Making or taking one is about a millisecond of
 //! work, and a whole window of them may arrive at once.
 //!
 //! **Invariant: it does nothing that a slow network could not do.** It delays messages, and drops
@@ -8,16 +8,16 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::dots::Actor;
-use crate::eventual::comparison::MOST_SECTIONS;
+use crate::eventual::comparison::MAX_SECTIONS;
 use crate::ids::NodeId;
 use crate::message::Eventual;
 
-/// The requests and pieces that a partition handles in a turn.
+/// The requests and chunks that a partition handles in a turn.
 const IN_A_TURN: usize = 2;
 /// The most that wait: those of its own comparison, and of three others.
-const MOST_WAITING: usize = 4 * MOST_SECTIONS;
+const MAX_WAITING: usize = 4 * MAX_SECTIONS;
 
-/// The requests and pieces that wait for a later turn.
+/// The requests and chunks that wait for a later turn.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     waiting: VecDeque<Waiting>,
@@ -25,7 +25,7 @@ pub(super) struct Deferred {
     handled: usize,
 }
 
-/// A request or a piece.
+/// A request or a chunk.
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) from: NodeId,
@@ -39,15 +39,15 @@ impl Deferred {
     /// Whether a message is left for a later turn.
     pub(super) fn takes(&mut self, from: NodeId, message: &Eventual<'_>) -> bool {
         let (comparison, source, bytes) = match *message {
-            Eventual::AskPiece { comparison, source, ask } => (comparison, Some(source), ask),
-            Eventual::PieceOfRange { comparison, piece } => (comparison, None, piece),
+            Eventual::AskChunk { comparison, source, ask } => (comparison, Some(source), ask),
+            Eventual::ChunkOfRange { comparison, chunk } => (comparison, None, chunk),
             _ => return false,
         };
         if self.waiting.is_empty() && self.handled < IN_A_TURN {
             self.handled += 1;
             return false;
         }
-        if self.waiting.len() < MOST_WAITING {
+        if self.waiting.len() < MAX_WAITING {
             self.waiting.push_back(Waiting { from, comparison, source, bytes: bytes.to_vec() });
         }
         true
@@ -69,8 +69,8 @@ impl Waiting {
     pub(super) fn message(&self) -> Eventual<'_> {
         let Self { comparison, source, ref bytes, .. } = *self;
         match source {
-            Some(source) => Eventual::AskPiece { comparison, source, ask: bytes },
-            None => Eventual::PieceOfRange { comparison, piece: bytes },
+            Some(source) => Eventual::AskChunk { comparison, source, ask: bytes },
+            None => Eventual::ChunkOfRange { comparison, chunk: bytes },
         }
     }
 }

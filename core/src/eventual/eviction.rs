@@ -15,14 +15,14 @@ use crate::crdt::Crdt;
 use crate::eventual::EventualReplica;
 use crate::eventual::log::BatchBytes;
 use crate::eventual::peers::RowPeers;
+use crate::headroom::{EVICTION_PAUSED, Occupancy, Policy, Usage};
 use crate::ids::{Key, PartitionId};
-use crate::room::{EVICTION_PAUSED, Occupancy, Policy, Usage};
 use crate::time::WallTime;
 
 /// The first byte of a list of accesses. That of a batch is its version, which is never 0.
 pub(super) const ACCESSES: u8 = 0;
 /// The most bytes of hashes in one list.
-const MOST_LISTED: usize = 4 << 10;
+const MAX_LISTED: usize = 4 << 10;
 /// Stand-ins are spared up to this part of the evictable keys of their node. Otherwise they would
 /// displace all other keys during a long cut.
 const SPARED_PART: u64 = 4;
@@ -41,13 +41,13 @@ pub(crate) enum Evictors {
 impl Evictors {
     pub(crate) fn among<'r>(
         replicas: impl Iterator<Item = &'r EventualReplica>,
-        room: &Occupancy,
+        headroom: &Occupancy,
         context: &Context<'_>,
     ) -> Self {
-        if room.excess() == 0 {
+        if headroom.excess() == 0 {
             return Self::None;
         }
-        if room.awaits_eviction() {
+        if headroom.awaits_eviction() {
             return Self::All;
         }
         let mut unfilled = 0;
@@ -56,10 +56,10 @@ impl Evictors {
                 return Self::None;
             }
             if !replica.standing().is_filled() {
-                unfilled += replica.usage(room.policy, context).evictable;
+                unfilled += replica.usage(headroom.policy, context).evictable;
             }
         }
-        let spared = room.used.evictable / SPARED_PART / u64::from(context.config.engines);
+        let spared = headroom.used.evictable / SPARED_PART / u64::from(context.config.engines);
         if unfilled > spared { Self::All } else { Self::Filled }
     }
 
@@ -95,13 +95,18 @@ impl Eviction {
     /// Follows the policies of the nodes with a replica.
     pub(super) fn follow(&mut self, crdt: &Crdt, peers: &RowPeers, context: &Context<'_>) {
         let nodes = peers.nodes().chain([context.config.node]);
-        let policies = nodes.filter_map(|node| Some(context.peers.rooms.of(node)?.policy));
+        let policies = nodes.filter_map(|node| Some(context.peers.headrooms.of(node)?.policy));
         self.victims.follow(policies, crdt.view(), context);
     }
 
     /// Evicts its share of the excess of this node, into the open batch.
-    pub(super) fn evict(&mut self, crdt: &mut Crdt, room: &Occupancy, context: &mut Context<'_>) {
-        let chosen = self.victims.choose(crdt.view(), room, &mut Round::default(), context);
+    pub(super) fn evict(
+        &mut self,
+        crdt: &mut Crdt,
+        headroom: &Occupancy,
+        context: &mut Context<'_>,
+    ) {
+        let chosen = self.victims.choose(crdt.view(), headroom, &mut Round::default(), context);
         let names: Vec<_> =
             chosen.iter().map(|it| (it.key.keyspace, it.key.name.to_vec())).collect();
         if !names.is_empty() {
@@ -119,7 +124,7 @@ impl Eviction {
             // A write that has paused may yet create its keys.
             if crdt.view().get(key).is_some() || crdt.is_writing() {
                 let hash = accesses.hash_of(key);
-                accesses.note(hash, context.now.mono, context.chance);
+                accesses.note(hash, context.now.mono, context.rng);
                 put_u32(&mut self.untold, hash);
             }
         });
@@ -131,12 +136,12 @@ impl Eviction {
         if self.untold.is_empty() {
             return;
         }
-        for hashes in self.untold.chunks(MOST_LISTED) {
+        for hashes in self.untold.chunks(MAX_LISTED) {
             let list = [&[ACCESSES], hashes].concat();
             peers.send_batch(id, &BatchBytes::Plain(list.into()), context);
         }
         self.untold.clear();
-        self.untold.shrink_to(MOST_LISTED);
+        self.untold.shrink_to(MAX_LISTED);
     }
 
     /// Takes the hashes in the list of a peer.

@@ -66,8 +66,8 @@ impl Failover {
         self.until = self.since.plus(context.config.timing.election_timeout);
     }
 
-    /// A lag prolongs the wait only for a limited time. No patience shortens it, because other
-    /// nodes need a heartbeat to turn to this one.
+    /// A lag prolongs the wait only for a limited time. No request timeout shortens it, because
+    /// other nodes need a heartbeat to turn to this one.
     pub(super) fn holds(&self, context: &Context<'_>) -> bool {
         let now = context.now.mono;
         let is_fresh = now.since(self.since) < context.config.timing.election_timeout;
@@ -80,7 +80,7 @@ impl Failover {
     }
 }
 
-/// A node that has forwarded a command must not lose its patience.
+/// A node that has forwarded a command must not lose its request timeout.
 fn is_overdue(since: Instant, context: &Context<'_>) -> bool {
-    context.now.mono.since(since) >= Span(context.config.timing.patience.0 / 2)
+    context.now.mono.since(since) >= Span(context.config.timing.request_timeout.0 / 2)
 }

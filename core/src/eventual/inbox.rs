@@ -45,7 +45,7 @@ impl Readiness {
 }
 
 impl Inbox {
-    /// Whether a node has sent commands to this life.
+    /// Whether a node has sent commands to this boot.
     pub(super) fn knows(&self, node: NodeId) -> bool {
         self.receivers.contains_key(&node)
     }
@@ -59,15 +59,15 @@ impl Inbox {
         readiness: Readiness,
         context: &mut Context<'_>,
     ) -> bool {
-        let Command { life, attempt, place, id, .. } = *command;
-        if command.receiver != context.life {
+        let Command { boot, attempt, place, id, .. } = *command;
+        if command.receiver != context.boot {
             return false;
         }
         let fate = readiness.fate();
         let is_late = fate == Fate::Done && context.now.wall >= command.until;
         let fate = if is_late { Fate::Busy } else { fate };
         let receiver = self.receivers.entry(from).or_default();
-        let (id, fate) = match receiver.arrive((life, attempt), place) {
+        let (id, fate) = match receiver.arrive((boot, attempt), place) {
             Arrival::Next if fate == Fate::Done => {
                 receiver.take(id);
                 let next = context.now.mono.plus(context.config.timing.resend_every);
@@ -81,7 +81,7 @@ impl Inbox {
             Arrival::Gap(first) => (first, Fate::Gap),
             Arrival::Late => return false,
         };
-        let origin = Origin::Peer { node: from, life, attempt, id };
+        let origin = Origin::Peer { node: from, boot, attempt, id };
         let serves = readiness == Readiness::Held;
         context.not_taken(partition, origin, fate, Term(0), serves.then_some(context.config.node));
         false
@@ -99,13 +99,13 @@ impl Inbox {
         }
         let mut oldest = BTreeMap::new();
         for origin in waiting {
-            if let Origin::Peer { node, life, attempt, id } = origin {
-                let known = oldest.entry((node, life, attempt)).or_insert(id);
+            if let Origin::Peer { node, boot, attempt, id } = origin {
+                let known = oldest.entry((node, boot, attempt)).or_insert(id);
                 *known = id.min(*known);
             }
         }
-        for ((node, life, attempt), id) in oldest {
-            let origin = Origin::Peer { node, life, attempt, id };
+        for ((node, boot, attempt), id) in oldest {
+            let origin = Origin::Peer { node, boot, attempt, id };
             context.not_taken(partition, origin, Fate::Running, Term(0), None);
             self.report_at = Some(context.now.mono.plus(context.config.timing.resend_every));
         }
@@ -126,7 +126,7 @@ pub(super) fn announce_stop(partition: PartitionId, context: &mut Context<'_>) {
     }
     for node in ring.nodes().filter(|node| *node != me) {
         if let Some(peer) = context.peers.peer(node).filter(|_| context.peers.connected(node)) {
-            let origin = Origin::Peer { node, life: peer.life, attempt: 0, id: 0 };
+            let origin = Origin::Peer { node, boot: peer.boot, attempt: 0, id: 0 };
             context.not_taken(partition, origin, Fate::NotLeader, Term(0), Some(me));
         }
     }
@@ -138,7 +138,7 @@ pub(super) fn open<'a>(
     command: &Command<'a>,
     buffer: &'a mut ArgsBuffer,
 ) -> Result<Request<'a>, Malformed> {
-    let Command { life, attempt, id, proto, keyspace, .. } = *command;
+    let Command { boot, attempt, id, proto, keyspace, .. } = *command;
     let args = buffer.decode(command.args)?;
     let spec = command::resolve_sent(&args).map_err(|_| Malformed)?;
     // The sender may have a newer ring, with a higher level.
@@ -150,6 +150,6 @@ pub(super) fn open<'a>(
     if !has_only_keys || command::refusal_in_eventual(spec, &args).is_some() {
         return Err(Malformed);
     }
-    let origin = Origin::Peer { node: from, life, attempt, id };
+    let origin = Origin::Peer { node: from, boot, attempt, id };
     Ok(Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual })
 }

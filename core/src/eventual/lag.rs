@@ -7,7 +7,7 @@
 
 use crate::command::accessed_by;
 use crate::config::Timing;
-use crate::context::{Context, Request, always_answers_ok, writes};
+use crate::context::{Context, Request, always_replies_ok, writes};
 use crate::crdt::Receiving;
 use crate::eventual::EventualReplica;
 use crate::eventual::comparison::Progress;
@@ -60,7 +60,7 @@ impl EventualReplica {
     }
 }
 
-/// The circumstances in which a replica takes a batch or a piece now.
+/// The circumstances in which a replica takes a batch or a chunk now.
 #[inline]
 pub(super) fn receiving(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>) -> Receiving {
     // The clock of the peer that has ended a key may be a little ahead.
@@ -68,7 +68,7 @@ pub(super) fn receiving(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>
     Receiving {
         now: Some(WallTime(context.now.wall.0.saturating_add(ahead))),
         lags: lags(peers, rounds, context),
-        is_full: context.peers.rooms.is_overfull(),
+        is_full: context.peers.headrooms.is_overfull(),
     }
 }
 
@@ -89,7 +89,7 @@ impl Hold {
     ) -> bool {
         let now = context.now;
         let mut meets_expired = false;
-        if !writes(request.spec) || always_answers_ok(request.spec, &request.args) {
+        if !writes(request.spec) || always_replies_ok(request.spec, &request.args) {
             return false;
         }
         accessed_by(&request.command(), view, &mut |key| {
@@ -98,8 +98,8 @@ impl Hold {
                     || value.items(Type::Hash).is_ok_and(|fields| fields.len_ended(now.wall) > 0)
             });
         });
-        // A node that has forwarded the write must not lose its patience.
-        let most = Span(context.config.timing.patience.0 / 2);
-        meets_expired && now.mono.since(*self.since.get_or_insert(now.mono)) < most
+        // A node that has forwarded the write must not lose its request timeout.
+        let max = Span(context.config.timing.request_timeout.0 / 2);
+        meets_expired && now.mono.since(*self.since.get_or_insert(now.mono)) < max
     }
 }

@@ -80,9 +80,9 @@ impl Log {
         self.bytes
     }
 
-    /// Whether fewer than `most` bytes wait for the disk.
-    pub(super) fn has_room(&self, most: usize) -> bool {
-        self.unsynced() < most
+    /// Whether fewer than `max` bytes wait for the disk.
+    pub(super) fn has_headroom(&self, max: usize) -> bool {
+        self.unsynced() < max
     }
 
     /// Bytes that wait for the disk.

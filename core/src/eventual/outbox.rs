@@ -9,31 +9,31 @@
 //!
 //! **Invariant: a write that a replica may have taken is sent again only if it replaces whole keys
 //! and always answers OK, and only once that replica would refuse it as late.** So no copy of it
-//! runs behind later writes of its client. Replicas do not share their answers, so the outcome of
+//! runs behind later writes of its client. Replicas do not share their replies, so the outcome of
 //! any other such write is lost.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::answer_budget::AnswerBudget;
 use crate::command::Spec;
 use crate::config::EngineConfig;
 use crate::context::{
-    Context, Origin, Probes, Request, Unanswered, Written, always_answers_ok, writes,
+    Context, Origin, Probes, Request, Unanswered, Written, always_replies_ok, writes,
 };
 use crate::eventual::choice::is_too_slow;
-use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
-use crate::message::{Answer, Command, Eventual, Fate, Manner};
+use crate::ids::{Boot, ClientId, EngineId, Keyspace, NodeId, PartitionId};
+use crate::message::{Command, Eventual, Fate, ForwardReply, Manner};
+use crate::reply_budget::ReplyBudget;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Ack, Level};
 use crate::time::{Instant, Span, WallTime};
 
-/// Commands that may always be on their way, whatever the expected size of their answers.
-const LEAST_FLYING: usize = 16;
+/// Commands that may always be on their way, whatever the expected size of their replies.
+const MIN_FLYING: usize = 16;
 /// The expected size of the first answers, in bytes.
-const FIRST_ANSWERS: usize = 64 << 10;
+const FIRST_REPLIES: usize = 64 << 10;
 /// How often the limit of silence doubles, at most.
-const MOST_DOUBLINGS: u32 = 2;
+const MAX_DOUBLINGS: u32 = 2;
 
 const NO_REPLICA: &str = "CLUSTERDOWN No replica of the partition is reachable; nothing was done";
 const OVERTAKEN: &str = "TRYAGAIN The replica was lost before it answered, and the key was written since: read it again";
@@ -78,16 +78,16 @@ impl Item {
         if self.is_in_doubt {
             context.lose(id, self.origin);
         } else {
-            context.answer(id, self.origin, self.proto, |reply| reply.error(NO_REPLICA));
+            context.reply_to(id, self.origin, self.proto, |reply| reply.error(NO_REPLICA));
         }
     }
 }
 
-/// The commands that are sent to one life of one node.
+/// The commands that are sent to one boot of one node.
 #[derive(Clone, Copy, Debug)]
 struct Attempt {
     node: NodeId,
-    life: Life,
+    boot: Boot,
     /// The number of its commands so far.
     place: u64,
     /// Its receiver has refused a command, and ignores all later ones.
@@ -128,7 +128,7 @@ pub(super) struct Outbox {
     held_until: Instant,
     /// A busy replica gets no command before then.
     pause_until: Instant,
-    answer_budget: AnswerBudget,
+    reply_budget: ReplyBudget,
 }
 
 impl Default for Outbox {
@@ -153,7 +153,7 @@ impl Default for Outbox {
             late_at: Instant(0),
             held_until: Instant(0),
             pause_until: Instant(0),
-            answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
+            reply_budget: ReplyBudget::new(FIRST_REPLIES, 1),
         }
     }
 }
@@ -197,10 +197,10 @@ impl Outbox {
         let args = request.args.encoded();
         self.bytes += args.len();
         self.homeward += usize::from(needs_home);
-        context.sessions.room.take(args.len());
-        let until = context.now.mono.plus(context.config.timing.patience);
+        context.sessions.headroom.take(args.len());
+        let until = context.now.mono.plus(context.config.timing.request_timeout);
         let is_repeatable =
-            matches!(level, Ack::Local | Ack::Reachable) && always_answers_ok(spec, &request.args);
+            matches!(level, Ack::Local | Ack::Reachable) && always_replies_ok(spec, &request.args);
         let is_in_doubt = false;
         let is_done = false;
         let item = Item {
@@ -226,7 +226,7 @@ impl Outbox {
     }
 
     /// Defers the client of the first command that is not on its way. Its commands get new ids
-    /// later, so that a late answer fits no other command.
+    /// later, so that a late reply fits no other command.
     pub(super) fn defer(&mut self, context: &Context<'_>) {
         let mut waiting = self.items.range_mut(self.sent..).filter(|it| !it.is_done).peekable();
         let Some(client) = waiting.peek().map(|item| item.client()) else { return };
@@ -285,27 +285,27 @@ impl Outbox {
         item
     }
 
-    /// Sends commands to a node, as long as there is room for their answers. Returns whether a
+    /// Sends commands to a node, as long as there is room for their replies. Returns whether a
     /// write is among them.
     pub(super) fn send(
         &mut self,
         id: PartitionId,
-        (node, life): (NodeId, Life),
+        (node, boot): (NodeId, Boot),
         context: &mut Context<'_>,
     ) -> bool {
-        let goes_on = |it: Attempt| (it.node, it.life) == (node, life) && !it.is_over;
+        let goes_on = |it: Attempt| (it.node, it.boot) == (node, boot) && !it.is_over;
         if !self.attempt.is_some_and(goes_on) {
             if self.flying > 0 || context.now.mono < self.pause_until {
                 return false;
             }
-            self.attempt = Some(Attempt { node, life, place: 0, is_over: false });
+            self.attempt = Some(Attempt { node, boot, place: 0, is_over: false });
             self.attempts += 1;
         }
         let budget = context.config.limits.forwarded_bytes;
         let mut has_write = false;
         let late_at = context.now.mono.plus(self.usual_silence(node, context));
         while !(self.is_alone && self.flying > 0)
-            && self.answer_budget.fits(self.flying - self.paced.len(), 0, budget)
+            && self.reply_budget.fits(self.flying - self.paced.len(), 0, budget)
             && let (Some(item), Some(attempt)) = (self.items.get_mut(self.sent), &mut self.attempt)
             && context.may_forward(node, item.args.len(), self.flying == 0)
         {
@@ -319,8 +319,8 @@ impl Outbox {
                 let lacks_code = level == Ack::Local && context.ring.level() < Level::RELEASE_0_8;
                 let level = if lacks_code { Ack::Reachable } else { level };
                 let command = Command {
-                    receiver: life,
-                    life: context.life,
+                    receiver: boot,
+                    boot: context.boot,
                     attempt: self.attempts,
                     place: attempt.place,
                     id: self.first + self.sent as u64,
@@ -346,9 +346,13 @@ impl Outbox {
         has_write
     }
 
-    /// The receiver of the attempt that an answer belongs to, unless that attempt was given up.
-    pub(super) fn sender_of(&self, answer: &Answer<'_>, context: &Context<'_>) -> Option<NodeId> {
-        let is_current = answer.life == context.life && answer.attempt == self.attempts;
+    /// The receiver of the attempt that a reply belongs to, unless that attempt was given up.
+    pub(super) fn sender_of(
+        &self,
+        reply: &ForwardReply<'_>,
+        context: &Context<'_>,
+    ) -> Option<NodeId> {
+        let is_current = reply.boot == context.boot && reply.attempt == self.attempts;
         self.attempt.filter(|_| is_current).map(|attempt| attempt.node)
     }
 
@@ -360,35 +364,35 @@ impl Outbox {
     }
 
     /// The receiver of the commands on their way.
-    pub(super) fn awaited(&self) -> Option<(NodeId, Life)> {
-        self.attempt.filter(|_| self.flying > 0).map(|it| (it.node, it.life))
+    pub(super) fn awaited(&self) -> Option<(NodeId, Boot)> {
+        self.attempt.filter(|_| self.flying > 0).map(|it| (it.node, it.boot))
     }
 
-    /// A command has an outcome, with an answer of `length` bytes. Returns its origin unless it had
-    /// one before. A long answer to a read may outlast its attempt, and still counts.
+    /// A command has an outcome, with a reply of `length` bytes. Returns its origin unless it had
+    /// one before. A long reply to a read may outlast its attempt, and still counts.
     pub(super) fn complete(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         length: usize,
         context: &Context<'_>,
     ) -> Option<Origin> {
-        let at = usize::try_from(answer.id.checked_sub(self.first)?).ok()?;
+        let at = usize::try_from(reply.id.checked_sub(self.first)?).ok()?;
         let is_flying = at < self.sent;
-        let is_current = is_flying && self.sender_of(answer, context).is_some();
+        let is_current = is_flying && self.sender_of(reply, context).is_some();
         let counts =
-            |item: &&mut Item| is_current || (answer.life == context.life && !writes(item.spec));
+            |item: &&mut Item| is_current || (reply.boot == context.boot && !writes(item.spec));
         let item = self.items.get_mut(at).filter(|item| !item.is_done).filter(counts)?;
         let origin = item.origin;
         let length = if writes(item.spec) { length } else { context.paced_reply(length) };
         item.is_done = true;
         self.is_alone = false;
         self.flying -= usize::from(is_flying);
-        self.paced.remove(&answer.id);
+        self.paced.remove(&reply.id);
         if at == 0 {
             self.quiet_since = context.now.mono;
             self.quiet_rounds = 0;
         }
-        self.answer_budget.note(length.min(context.config.limits.forwarded_bytes / LEAST_FLYING));
+        self.reply_budget.note(length.min(context.config.limits.forwarded_bytes / MIN_FLYING));
         self.remove_done();
         Some(origin)
     }
@@ -405,10 +409,10 @@ impl Outbox {
         }
     }
 
-    /// The replica has taken no command from that of an answer on, so they wait again. A busy
+    /// The replica has taken no command from that of a reply on, so they wait again. A busy
     /// replica that names itself would take those of other clients.
-    pub(super) fn take_back(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
-        let Answer { id, fate, leader, .. } = *answer;
+    pub(super) fn take_back(&mut self, reply: &ForwardReply<'_>, context: &Context<'_>) {
+        let ForwardReply { id, fate, leader, .. } = *reply;
         let kept = usize::try_from(id.saturating_sub(self.first))
             .map_or(self.sent, |at| at.min(self.sent));
         self.flying -= self.items.range(kept..self.sent).filter(|item| !item.is_done).count();
@@ -430,16 +434,16 @@ impl Outbox {
 
     /// Gives up an attempt whose receiver is gone or silent. Returns whether commands may run now.
     pub(super) fn watch(&mut self, id: PartitionId, context: &mut Context<'_>) -> bool {
-        if let Some(Attempt { node, life, .. }) = self.attempt.filter(|_| self.flying > 0) {
+        if let Some(Attempt { node, boot, .. }) = self.attempt.filter(|_| self.flying > 0) {
             let is_there = context.peers.connected(node)
-                && context.peers.peer(node).is_some_and(|peer| peer.life == life)
+                && context.peers.peer(node).is_some_and(|peer| peer.boot == boot)
                 && !is_too_slow(node, id, context);
-            let most = Span(self.usual_silence(node, context).0 << self.quiet_rounds);
-            let due = self.quiet_since.plus(most);
-            // The answer may be here already, and wait for a busy thread.
+            let max = Span(self.usual_silence(node, context).0 << self.quiet_rounds);
+            let due = self.quiet_since.plus(max);
+            // The reply may be here already, and wait for a busy thread.
             let is_quiet = context.now.mono >= due && !context.lines.is_opening(node, due);
             if !is_there || is_quiet {
-                self.quiet_rounds = (self.quiet_rounds + u32::from(is_quiet)).min(MOST_DOUBLINGS);
+                self.quiet_rounds = (self.quiet_rounds + u32::from(is_quiet)).min(MAX_DOUBLINGS);
                 self.give_up_attempt(id, context);
             } else {
                 self.probe(id, context);
@@ -452,13 +456,13 @@ impl Outbox {
     }
 
     fn probe(&mut self, id: PartitionId, context: &mut Context<'_>) {
-        let Some(Attempt { node, life, is_over: false, .. }) = self.attempt else { return };
+        let Some(Attempt { node, boot, is_over: false, .. }) = self.attempt else { return };
         let Self { first: oldest, quiet_since, bytes, .. } = *self;
         let sent = Unanswered { node, oldest, quiet_since, bytes };
         let Some(args) = self.probes.take_due(sent, context) else { return };
         let probe = Command {
-            receiver: life,
-            life: context.life,
+            receiver: boot,
+            boot: context.boot,
             attempt: self.attempts,
             place: Probes::BEYOND,
             id: Probes::BEYOND,
@@ -471,7 +475,7 @@ impl Outbox {
         context.send_eventual(node, id, Eventual::Command(probe));
     }
 
-    /// How long a command may take to a node, and its answer back.
+    /// How long a command may take to a node, and its reply back.
     fn usual_silence(&self, node: NodeId, context: &Context<'_>) -> Span {
         let way = context.config.way_of(2 * (self.bytes + context.peers.unsent(node)) as u64);
         Span(context.config.timing.usual_silence().0 + way.0)
@@ -484,7 +488,7 @@ impl Outbox {
         }
     }
 
-    /// The commands on their way or their answers may be lost. Keeps those that can be sent again.
+    /// The commands on their way or their replies may be lost. Keeps those that can be sent again.
     pub(super) fn give_up_attempt(&mut self, id: PartitionId, context: &mut Context<'_>) {
         self.resume();
         // The keys that later writes of the attempt may have changed, and surely have.
@@ -492,7 +496,7 @@ impl Outbox {
         let mut surely = Written::default();
         let mut lost = BTreeSet::new();
         let mut buffer = ArgsBuffer::default();
-        let until = context.now.mono.plus(context.config.timing.patience);
+        let until = context.now.mono.plus(context.config.timing.request_timeout);
         // A repeated write holds all commands until `late_at`, which a backlog can put far ahead.
         let may_repeat = self.late_at <= until;
         for item in self.items.range_mut(..self.sent).rev() {
@@ -508,7 +512,7 @@ impl Outbox {
                 perhaps.add(client, spec, &args);
                 item.is_in_doubt = true;
             } else if !item.is_done && perhaps.by(client, spec, &args) {
-                context.answer(id, origin, proto, |reply| reply.error(OVERTAKEN));
+                context.reply_to(id, origin, proto, |reply| reply.error(OVERTAKEN));
                 item.is_done = true;
             }
             item.until = item.until.max(until);
@@ -526,7 +530,7 @@ impl Outbox {
         self.attempt = None;
         self.sent = 0;
         self.flying = 0;
-        // Reads keep their ids for now, because their late answers still count.
+        // Reads keep their ids for now, because their late replies still count.
         self.turns_at = until;
         self.paced.clear();
         self.remove_done();

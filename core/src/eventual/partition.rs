@@ -20,11 +20,11 @@ use crate::eventual::reads::LongReads;
 use crate::eventual::recover::{Recovered, Restore};
 use crate::eventual::writer::Writer;
 use crate::eventual::{EventualReplica, home, is_founded, stand_in};
-use crate::ids::{Key, Life, NodeId, PartitionId};
-use crate::message::{Answer, Command, Eventual, Fate};
+use crate::ids::{Boot, Key, NodeId, PartitionId};
+use crate::message::{Command, Eventual, Fate, ForwardReply};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Ack, Change};
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::session::Holding;
 use crate::store::Store;
 use crate::time::Instant;
@@ -40,14 +40,14 @@ pub(crate) struct EventualPartition {
     /// All commands of this node go to the home until then.
     home_until: Instant,
     inbox: Inbox,
-    sent_pieces: SentDiffs,
+    sent_chunks: SentDiffs,
     deferred: Deferred,
     long_reads: LongReads,
     writer: Writer,
     /// Whether the replica has run a command without serving, since it last served.
     stands_in: bool,
     /// The share of its replica in [`crate::config::Limits::tombstones`].
-    most_tombstones: u64,
+    max_tombstones: u64,
     /// The node is about to stop, and takes no more commands of other nodes.
     is_retiring: bool,
     /// The backups that scan its replica. It is not deleted before they end.
@@ -106,7 +106,7 @@ impl EventualPartition {
 
     fn run_own(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
         if writes(request.spec) {
-            self.writer.note((context.config.node, context.life));
+            self.writer.note((context.config.node, context.boot));
         }
         self.run(request, level, context);
     }
@@ -194,9 +194,9 @@ impl EventualPartition {
                 }
             }
             Way::To(node) => {
-                let life = context.peers.peer(node).expect("a node that was chosen is known").life;
-                if self.outbox.send(self.id, (node, life), context) {
-                    self.writer.note((node, life));
+                let boot = context.peers.peer(node).expect("a node that was chosen is known").boot;
+                if self.outbox.send(self.id, (node, boot), context) {
+                    self.writer.note((node, boot));
                 }
             }
             Way::Deserted => self.stand_in(context),
@@ -285,42 +285,42 @@ impl EventualPartition {
     }
 
     /// Takes the outcome of a command that was forwarded from here. `long` has the bytes of a long
-    /// answer, which are not copied.
-    pub(crate) fn on_answer(
+    /// reply, which are not copied.
+    pub(crate) fn on_reply(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         long: Option<Vec<u8>>,
         context: &mut Context<'_>,
     ) {
-        match (answer.fate, self.outbox.sender_of(answer, context)) {
+        match (reply.fate, self.outbox.sender_of(reply, context)) {
             (Fate::Done, _) => {
                 self.choice.note_service();
-                self.note_acknowledged(answer, context);
-                let length = long.as_ref().map_or(answer.bytes.len(), Vec::len);
-                let Some(origin) = self.outbox.complete(answer, length, context) else { return };
-                context.count_lookups(origin, answer.lookups());
+                self.note_acknowledged(reply, context);
+                let length = long.as_ref().map_or(reply.bytes.len(), Vec::len);
+                let Some(origin) = self.outbox.complete(reply, length, context) else { return };
+                context.count_lookups(origin, reply.lookups());
                 match long {
-                    Some(bytes) => context.answer_long(origin, bytes),
-                    None => context.answer_bytes(self.id, origin, answer.bytes),
+                    Some(bytes) => context.reply_to_long(origin, bytes),
+                    None => context.reply_bytes_to(self.id, origin, reply.bytes),
                 }
             }
             (Fate::NotLeader, None) => {
-                if let Some(stopping) = answer.leader {
+                if let Some(stopping) = reply.leader {
                     self.choice.note_refusal(stopping, true, context);
                 }
             }
             (_, None) | (Fate::Early, _) => {}
             (Fate::Overwritten | Fate::Outlived, _) => {
-                if let Some(origin) = self.outbox.complete(answer, 0, context) {
+                if let Some(origin) = self.outbox.complete(reply, 0, context) {
                     context.lose(self.id, origin);
                 }
             }
-            (Fate::Running, _) => self.outbox.note_running(answer.id, context),
+            (Fate::Running, _) => self.outbox.note_running(reply.id, context),
             (Fate::NotLeader, Some(node)) => {
                 self.choice.note_refusal(node, false, context);
-                self.outbox.take_back(answer, context);
+                self.outbox.take_back(reply, context);
             }
-            (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(answer, context),
+            (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(reply, context),
         }
     }
 }
@@ -360,12 +360,12 @@ impl EventualPartition {
             choice: Choice::default(),
             home_until: Instant(0),
             inbox: Inbox::default(),
-            sent_pieces: SentDiffs::default(),
+            sent_chunks: SentDiffs::default(),
             deferred: Deferred::default(),
             long_reads: LongReads::default(),
             writer: Writer::default(),
             stands_in: false,
-            most_tombstones: u64::MAX,
+            max_tombstones: u64::MAX,
             is_retiring: false,
             scans: 0,
         }
@@ -377,7 +377,7 @@ impl EventualPartition {
         &mut self,
         (restore, found): (Restore, &RecoveredPartition),
         config: &EngineConfig,
-        run: (Life, &mut Chance),
+        run: (Boot, &mut Rng),
     ) -> bool {
         assert!(self.replica.is_none(), "a new replica would have cleared the data");
         let Some(read) = restore.finish(found, config, run) else { return true };
@@ -409,16 +409,16 @@ impl EventualPartition {
             let replica = self
                 .replica
                 .insert(EventualReplica::new(self.id, Recovered::create(self.id, context)));
-            replica.allow_tombstones(self.most_tombstones);
+            replica.allow_tombstones(self.max_tombstones);
             replica.follow_row(context);
         }
     }
 
     /// The engine follows a new ring, in which a replica may keep this many tombstones.
-    pub(crate) fn follow_ring(&mut self, most_tombstones: u64, context: &mut Context<'_>) {
-        self.most_tombstones = most_tombstones;
+    pub(crate) fn follow_ring(&mut self, max_tombstones: u64, context: &mut Context<'_>) {
+        self.max_tombstones = max_tombstones;
         if let Some(replica) = &mut self.replica {
-            replica.allow_tombstones(most_tombstones);
+            replica.allow_tombstones(max_tombstones);
             replica.follow_row(context);
         }
     }
@@ -460,10 +460,10 @@ impl EventualPartition {
             (Eventual::WriterLost | Eventual::WriterLeft(_), _) => return Err(Malformed),
             (Eventual::Synced(synced), _) => self.on_synced(synced, context),
             (Eventual::Command(command), _) => self.on_command(from, &command, context)?,
-            (Eventual::AskPiece { comparison, source, ask }, replica) => {
+            (Eventual::AskChunk { comparison, source, ask }, replica) => {
                 let crdt = replica.as_mut().map(|replica| replica.as_source(context));
                 let asked = Asked { from, comparison, source, ask };
-                self.sent_pieces.answer(self.id, asked, crdt, context)?;
+                self.sent_chunks.reply(self.id, asked, crdt, context)?;
             }
             (_, None) => {}
             (Eventual::Batch(batch), Some(replica)) => {
@@ -475,11 +475,11 @@ impl EventualPartition {
             (Eventual::Summary(summary), Some(replica)) => {
                 replica.on_summary(from, &summary, context)?;
             }
-            (Eventual::PieceOfRange { comparison, piece }, Some(replica)) => {
-                replica.on_piece((from, comparison), piece, context)?;
+            (Eventual::ChunkOfRange { comparison, chunk }, Some(replica)) => {
+                replica.on_chunk((from, comparison), chunk, context)?;
             }
-            (Eventual::NoPiece { comparison, ever }, Some(replica)) => {
-                replica.on_no_piece(from, comparison, ever, context);
+            (Eventual::NoChunk { comparison, ever }, Some(replica)) => {
+                replica.on_no_chunk(from, comparison, ever, context);
             }
             (Eventual::Receipt(receipt), Some(replica)) => replica.on_receipt(from, receipt),
         }
@@ -502,7 +502,7 @@ impl EventualPartition {
         self.peer_changed(node)
     }
 
-    /// The life of this node has risen. Other nodes ignore what bears the old one.
+    /// The boot of this node has risen. Other nodes ignore what bears the old one.
     pub(crate) fn rise(&mut self, context: &mut Context<'_>) {
         self.outbox.give_up_attempt(self.id, context);
         self.inbox = Inbox::default();
@@ -599,6 +599,6 @@ impl EventualPartition {
 fn refuse(id: PartitionId, request: &Request<'_>, context: &mut Context<'_>) -> bool {
     let checked = writes(request.spec).then(|| command::check(request.spec, &request.args));
     let Some(Err(refusal)) = checked else { return false };
-    context.answer(id, request.origin, request.proto, |reply| refusal.put(reply));
+    context.reply_to(id, request.origin, request.proto, |reply| refusal.put(reply));
     true
 }

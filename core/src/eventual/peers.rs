@@ -19,7 +19,7 @@ use crate::time::{Instant, Span, WallTime};
 pub(super) const COPY_WAIT: Span = Span::millis(1_000);
 /// How long a replica waits for a peer before it repeats its summary. Each repetition doubles it.
 const FIRST_REPEAT: Span = Span::millis(1_000);
-const MOST_DOUBLINGS: u32 = 3;
+const MAX_DOUBLINGS: u32 = 3;
 /// How soon a long summary tries a busy line again. At its next round, the summary of another
 /// partition may be first once more.
 const RETRY_LINE: Span = Span::millis(50);
@@ -327,7 +327,7 @@ impl RowPeers {
     }
 
     /// The peer at a place of the list, if it gets a summary now. `awaits` says whether the replica
-    /// waits for something from it. A summary that `is_long` travels in pieces. It waits for an
+    /// waits for something from it. A summary that `is_long` travels in chunks. It waits for an
     /// empty line, or else summaries could fill the line and keep the peer from comparing them.
     pub(super) fn take_due(
         &mut self,
@@ -345,9 +345,9 @@ impl RowPeers {
         }
         if peer.repeat_at.take_if(|at| *at <= now).is_some() && awaits {
             peer.is_owed = true;
-            peer.repeats = (peer.repeats + 1).min(MOST_DOUBLINGS);
+            peer.repeats = (peer.repeats + 1).min(MAX_DOUBLINGS);
         }
-        let queues = is_long && context.lines.unsent_answers(peer.node) > 0;
+        let queues = is_long && context.lines.unsent_replies(peer.node) > 0;
         let is_due = peer.is_owed && !context.clogged(peer.node) && !queues;
         peer.is_owed &= !is_due;
         peer.retry_at = (peer.is_owed && queues).then(|| now.plus(RETRY_LINE));
@@ -392,7 +392,7 @@ impl RowPeers {
         let (heard, silent): (Vec<_>, Vec<_>) =
             counted.map(RowPeer::node).partition(|node| context.peers.connected(*node));
         if heard.len() < needed {
-            context.answer(id, request.origin, request.proto, |reply| match silent.first() {
+            context.reply_to(id, request.origin, request.proto, |reply| match silent.first() {
                 Some(NodeId(node)) if level == Ack::All => reply.error_format(format_args!(
                     "NOREPLICAS node {node} is not heard; nothing was done"
                 )),

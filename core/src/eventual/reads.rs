@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
-use crate::context::read_queue::{awaits_room, room_for_reply};
+use crate::context::read_queue::{awaits_headroom, headroom_for_reply};
 use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
 use crate::resp::Bounded;
@@ -23,12 +23,12 @@ pub(super) fn read(
     let found = Cell::new(Found::default());
     let now = context.now.wall;
     let steps = context.config.limits.steps;
-    let chance = context.chance.bits();
-    let reading = Reading { log: now, clock: now, chance, found: &found, steps };
+    let seed = context.rng.bits();
+    let reading = Reading { log: now, clock: now, seed, found: &found, steps };
     let mut bytes = core::mem::take(context.scratch);
     bytes.clear();
-    let most = context.config.limits.result_bytes;
-    let reply = &mut Bounded::new(&mut bytes, proto, room_for_reply(request, 0, context));
+    let max = context.config.limits.result_bytes;
+    let reply = &mut Bounded::new(&mut bytes, proto, headroom_for_reply(request, 0, context));
     let outcome = if spec.scope == Scope::Scan {
         scan(id, view, keyspace, args, reading, context, reply)
     } else if request.command().undeclared_items(view) > steps {
@@ -38,14 +38,13 @@ pub(super) fn read(
     };
     assert_ne!(outcome, Outcome::Overdue, "there is only one clock");
     let waits =
-        outcome == Outcome::Long || (reply.is_spent() && awaits_room(request, reply, context));
+        outcome == Outcome::Long || (reply.is_spent() && awaits_headroom(request, reply, context));
     if !waits {
-        context.answer_read(id, origin, &bytes, found.get());
+        context.reply_to_read(id, origin, &bytes, found.get());
     }
     *context.scratch = bytes;
-    let long = || {
-        Box::new(LongCommand::read_within(&request.command(), (proto, most), (reading, 0), view))
-    };
+    let long =
+        || Box::new(LongCommand::read_within(&request.command(), (proto, max), (reading, 0), view));
     waits.then(long)
 }
 
@@ -104,7 +103,7 @@ pub(super) struct LongReads {
 }
 
 impl LongReads {
-    /// Lets another thread run a read and prepare its answer.
+    /// Lets another thread run a read and prepare its reply.
     pub(super) fn begin(
         &mut self,
         partition: PartitionId,
@@ -126,7 +125,7 @@ impl LongReads {
         let at = self.running.iter().position(|(running, _)| *running == number);
         let (_, origin) = self.running.remove(at.expect("each read ends once"));
         context.count_lookups(origin, (result.found.hits, result.found.misses));
-        context.answer_long(origin, result.reply.expect("there is only one clock"));
+        context.reply_to_long(origin, result.reply.expect("there is only one clock"));
     }
 
     pub(super) fn is_borrower(&self, number: u64) -> bool {

@@ -10,8 +10,8 @@ use crate::crdt::{Crdt, Loading};
 use crate::dots::Actor;
 use crate::event::Event;
 use crate::eventual::snapshot::Snapshots;
-use crate::ids::{Index, Life, PartitionId};
-use crate::rng::Chance;
+use crate::ids::{Boot, Index, PartitionId};
+use crate::rng::Rng;
 use crate::store::Pass;
 use crate::wal::RecoveredPartition;
 
@@ -33,7 +33,7 @@ impl Recovered {
     pub(super) fn create(id: PartitionId, context: &mut Context<'_>) -> Self {
         // The log now calls the partition damaged, until it is filled.
         context.wal.clear(id, &mut context.out.disk);
-        let actor = new_actor(context.life, context.chance);
+        let actor = new_actor(context.boot, context.rng);
         context.out.events.push(Event::ReplicaCreated { partition: id });
         Self::empty(context.config, actor)
     }
@@ -132,9 +132,9 @@ impl Restore {
         self,
         found: &RecoveredPartition,
         config: &EngineConfig,
-        (life, chance): (Life, &mut Chance),
+        (boot, rng): (Boot, &mut Rng),
     ) -> Option<Recovered> {
-        let actor = new_actor(life, chance);
+        let actor = new_actor(boot, rng);
         let mut read = Recovered { is_filled: !found.damaged, ..self.read };
         if !self.is_whole || !found.beyond.is_empty() || !read.is_decoded {
             // `seen` would call the lost records removed, and so remove them from all peers.
@@ -150,7 +150,7 @@ impl Restore {
     }
 }
 
-/// The identity of a writer (R1). The life keeps it new even if a driver repeats its seed.
-pub(super) fn new_actor(life: Life, chance: &mut Chance) -> Actor {
-    Actor(chance.bits() ^ life.0)
+/// The identity of a writer (R1). The boot keeps it new even if a driver repeats its seed.
+pub(super) fn new_actor(boot: Boot, rng: &mut Rng) -> Actor {
+    Actor(rng.bits() ^ boot.0)
 }

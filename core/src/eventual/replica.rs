@@ -169,26 +169,26 @@ impl EventualReplica {
     }
 
     /// Whether it takes a command or a batch now. Otherwise long work or the disk is behind.
-    pub(super) fn has_room(&self, config: &EngineConfig) -> bool {
+    pub(super) fn has_headroom(&self, config: &EngineConfig) -> bool {
         !self.crdt.is_busy()
             && !self.loan.is_out()
             && !self.snapshots.is_salvage()
-            && self.log.has_room(self.most_unsynced(config))
+            && self.log.has_headroom(self.max_unsynced(config))
     }
 
     /// Whether this turn may also run a command of another node. Even a short one can fill a batch.
     pub(super) fn takes_forwarded(&self, config: &EngineConfig) -> bool {
-        let most = self.most_unsynced(config).max(config.limits.forwarded_bytes);
-        self.has_room(config) && self.crdt.open_bytes() < most.min(FORWARDED_BATCH_BYTES)
+        let max = self.max_unsynced(config).max(config.limits.forwarded_bytes);
+        self.has_headroom(config) && self.crdt.open_bytes() < max.min(FORWARDED_BATCH_BYTES)
     }
 
-    fn most_unsynced(&self, config: &EngineConfig) -> usize {
+    fn max_unsynced(&self, config: &EngineConfig) -> usize {
         config.limits.uncommitted_bytes.min(self.open_log)
     }
 
     /// Whether this turn may also run a command of this node's clients.
     pub(super) fn has_time(&self, config: &EngineConfig) -> bool {
-        self.has_room(config) && self.visited.get() < super::steps_of(config)
+        self.has_headroom(config) && self.visited.get() < super::steps_of(config)
     }
 
     /// Whether the whole target is filled, as far as this replica has heard.
@@ -196,7 +196,7 @@ impl EventualReplica {
         self.serves() && self.peers.is_target_filled(context.ring.row(self.id))
     }
 
-    /// The receivers of the answers that it holds back.
+    /// The receivers of the replies that it holds back.
     pub(super) fn waiting(&self) -> impl Iterator<Item = Origin> {
         self.waiters.origins()
     }
@@ -218,7 +218,7 @@ impl EventualReplica {
         if holds {
             self.rounds.hurry(context.now.mono);
         }
-        holds || self.awaits_room(request, context) || self.loan.holds(request, context)
+        holds || self.awaits_headroom(request, context) || self.loan.holds(request, context)
     }
 
     /// Whether another replica may still run the commands that need a home, or has just done so.
@@ -267,7 +267,7 @@ impl EventualReplica {
         level: Ack,
         context: &mut Context<'_>,
     ) -> Option<Box<LongCommand>> {
-        assert!(self.has_room(context.config), "commands wait behind a large change");
+        assert!(self.has_headroom(context.config), "commands wait behind a large change");
         let sort = reads::long_sort(request, self.crdt.view(), context);
         let request = sort.as_ref().unwrap_or(request);
         if !writes(request.spec) {
@@ -312,10 +312,10 @@ impl EventualReplica {
         if let [ACCESSES, hashes @ ..] = &*batch {
             return self.eviction.on_accesses(hashes, context);
         }
-        if self.backlog.is_empty() && self.has_room(context.config) {
+        if self.backlog.is_empty() && self.has_headroom(context.config) {
             return self.take_batch(from, batch, context);
         }
-        self.backlog.push(from, batch, self.most_unsynced(context.config));
+        self.backlog.push(from, batch, self.max_unsynced(context.config));
         Ok(())
     }
 
@@ -354,20 +354,20 @@ impl EventualReplica {
         Ok(())
     }
 
-    /// Its records, as a piece for another replica has to list them: without an open batch.
+    /// Its records, as a chunk for another replica has to list them: without an open batch.
     pub(super) fn as_source(&mut self, context: &mut Context<'_>) -> &Crdt {
         self.close_batch(context);
         &self.crdt
     }
 
-    pub(super) fn on_no_piece(
+    pub(super) fn on_no_chunk(
         &mut self,
         from: NodeId,
         number: u64,
         ever: bool,
         context: &Context<'_>,
     ) {
-        self.rounds.on_no_piece(from, number, ever, context);
+        self.rounds.on_no_chunk(from, number, ever, context);
     }
 
     pub(super) fn on_receipt(&mut self, from: NodeId, receipt: Receipt) {
@@ -439,7 +439,7 @@ impl EventualReplica {
         Receipt { epoch, actor: self.crdt.actor(), last: self.log.last() }
     }
 
-    /// Whether the target has all its records, and no answer waits here.
+    /// Whether the target has all its records, and no reply waits here.
     pub(super) fn is_handed_over(&self, context: &Context<'_>) -> bool {
         self.standing.is_leaving()
             && self.waiting().next().is_none()
@@ -452,16 +452,16 @@ impl EventualReplica {
         self.peers.doubt(node)
     }
 
-    pub(super) fn allow_tombstones(&mut self, most: u64) {
-        self.sweeper.allow_tombstones(most);
+    pub(super) fn allow_tombstones(&mut self, max: u64) {
+        self.sweeper.allow_tombstones(max);
     }
 
-    /// The life of this node has risen. Another copy of this process may have used its dots (R1).
+    /// The boot of this node has risen. Another copy of this process may have used its dots (R1).
     pub(super) fn change_actor(&mut self, context: &mut Context<'_>) {
         self.crdt.finish_work();
         self.close_batch(context);
         self.waiters.lose_reports(self.id, context);
-        self.crdt.set_actor(new_actor(context.life, context.chance));
+        self.crdt.set_actor(new_actor(context.boot, context.rng));
         self.peers.forget_reports();
     }
 
@@ -514,12 +514,12 @@ impl EventualReplica {
             // The first round comes early, so that the rounds of many partitions spread out.
             let every = context.config.timing.scrub_every.0;
             let is_first = self.round_at == Instant(0);
-            let wait = if is_first { context.chance.between(every / 2, every) } else { every };
+            let wait = if is_first { context.rng.between(every / 2, every) } else { every };
             self.round_at = context.now.mono.plus(Span(wait));
             self.peers.hasten_all();
             self.sweeper.make_due();
         }
-        while self.has_room(context.config)
+        while self.has_headroom(context.config)
             && let Some((from, batch)) = self.backlog.pop()
         {
             if self.take_batch(from, batch.into(), context).is_err() {
@@ -561,7 +561,7 @@ impl EventualReplica {
         self.close_batch(context);
         if !self.serves() {
             self.sweeper.cancel();
-        } else if self.has_room(config) {
+        } else if self.has_headroom(config) {
             self.sweeper.sweep(
                 id,
                 &mut self.crdt,
@@ -573,22 +573,22 @@ impl EventualReplica {
         }
         self.report_batches();
         self.log.keep_promises(context);
-        self.answer(context);
+        self.reply(context);
         self.send_summaries(context);
         self.snapshots.advance(id, &mut self.crdt, self.log.last(), context);
     }
 
-    fn answer(&mut self, context: &mut Context<'_>) {
+    fn reply(&mut self, context: &mut Context<'_>) {
         let Self { id, waiters, peers, standing, .. } = self;
         let row = context.ring.row(*id);
         let is_copied = |level, sequence| {
             let (counted, needed) = peers.quorum(level, row, !standing.is_leaving());
             counted.filter(|peer| peer.has(sequence)).count() >= needed
         };
-        waiters.answer_synced(*id, self.log.durable(), context);
-        waiters.answer_copied(*id, is_copied, context);
-        waiters.answer_spread(*id, peers, context);
-        waiters.answer_waits(peers, self.log.durable(), context);
+        waiters.reply_to_synced(*id, self.log.durable(), context);
+        waiters.reply_to_copied(*id, is_copied, context);
+        waiters.reply_to_spread(*id, peers, context);
+        waiters.reply_to_waits(peers, self.log.durable(), context);
     }
 
     fn send_summaries(&mut self, context: &mut Context<'_>) {
@@ -623,10 +623,10 @@ impl EventualReplica {
             // Snapshots and rounds may be due, but wait for the write.
             return now.plus(config.timing.retry_pause());
         }
-        let has_room = self.has_room(config);
+        let has_headroom = self.has_headroom(config);
         let goes_on = self.crdt.has_work()
             || self.snapshots.has_work(self.id, context)
-            || has_room && (self.sweeper.is_due() || !self.backlog.is_empty());
+            || has_headroom && (self.sweeper.is_due() || !self.backlog.is_empty());
         if goes_on {
             return Instant(now.0 + 1);
         }

@@ -10,7 +10,7 @@
 //!    the summary counts as merged, unless it is *thorough*.
 //! 3. Otherwise the summary waits for batches that are on their way, which may bring about one of
 //!    the first two cases. Then the replica [compares](super::comparison) its records with the
-//!    sender's, and merges the summary after the last piece (R12).
+//!    sender's, and merges the summary after the last chunk (R12).
 //!
 //! **Invariant: `seen` gets the dots of a summary only once the replica holds all records of that
 //! summary that are not removed, and none that its sender had removed.** A replica takes no record
@@ -125,25 +125,25 @@ impl Rounds {
         self.comparison.as_ref().map(Comparison::offer)
     }
 
-    /// Takes a piece of a comparison. Returns its entry for the log, which may be empty.
-    pub(super) fn on_piece(
+    /// Takes a chunk of a comparison. Returns its entry for the log, which may be empty.
+    pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
         number: u64,
-        piece: &[u8],
+        chunk: &[u8],
         crdt: &mut Crdt,
         receiving: Receiving,
         context: &mut Context<'_>,
     ) -> Result<Vec<u8>, Malformed> {
         match self.comparison.as_mut().filter(|it| it.is_named(from, number)) {
-            // A piece would have to finish a large write first, so a busy replica drops it.
-            Some(comparison) if !crdt.is_busy() => comparison.take(piece, crdt, receiving, context),
+            // A chunk would have to finish a large write first, so a busy replica drops it.
+            Some(comparison) if !crdt.is_busy() => comparison.take(chunk, crdt, receiving, context),
             Some(_) | None => Ok(Vec::new()),
         }
     }
 
-    /// The source of a comparison cannot send a piece now, or not `ever`.
-    pub(super) fn on_no_piece(
+    /// The source of a comparison cannot send a chunk now, or not `ever`.
+    pub(super) fn on_no_chunk(
         &mut self,
         from: NodeId,
         number: u64,
@@ -180,7 +180,7 @@ impl Rounds {
         outcome
     }
 
-    /// Takes out the summary whose comparison has got its last piece.
+    /// Takes out the summary whose comparison has got its last chunk.
     fn end_comparison(&mut self, id: PartitionId, context: &mut Context<'_>) -> Option<Outcome> {
         let comparison = self.comparison.take_if(|it| it.is_complete())?;
         // Some records found no memory here, so `seen` must not get their dots.
@@ -204,7 +204,7 @@ impl Rounds {
         Some(Outcome { is_whole: is_equal(&offer), has_changed: false, offer })
     }
 
-    /// Begins a comparison if a summary has waited long enough, and asks for the next piece.
+    /// Begins a comparison if a summary has waited long enough, and asks for the next chunk.
     fn compare(
         &mut self,
         id: PartitionId,
@@ -231,8 +231,9 @@ impl Rounds {
     fn drop_hopeless(&mut self, context: &Context<'_>) {
         self.comparison.take_if(|comparison| comparison.has_failed(context));
         // A pause ends early once this node has memory again.
-        self.paused
-            .retain(|(_, until)| context.peers.rooms.is_overfull() && context.now.mono < *until);
+        self.paused.retain(|(_, until)| {
+            context.peers.headrooms.is_overfull() && context.now.mono < *until
+        });
         let is_paused = |from| self.paused.iter().any(|(node, _)| *node == from);
         self.offers.retain(|offer| context.peers.connected(offer.from) && !is_paused(offer.from));
     }

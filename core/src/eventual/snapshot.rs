@@ -55,7 +55,7 @@ impl Snapshots {
 
     /// Whether the next turn can go on with a snapshot.
     pub(super) fn has_work(&self, id: PartitionId, context: &Context<'_>) -> bool {
-        self.state != State::Idle && context.wal.snapshot_has_room(id)
+        self.state != State::Idle && context.wal.snapshot_has_headroom(id)
     }
 
     /// Begins or continues a snapshot. `crdt` is as the log up to `last` has left it.

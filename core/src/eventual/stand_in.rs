@@ -3,7 +3,7 @@
 //! **Invariant: a stand-in never calls a key missing that it does not know.**
 
 use crate::command::{self, Scope, Spec};
-use crate::context::{Context, Request, always_answers_ok};
+use crate::context::{Context, Request, always_replies_ok};
 use crate::crdt::Crdt;
 use crate::ids::Keyspace;
 use crate::resp::Args;
@@ -31,7 +31,7 @@ pub(super) fn can_run(request: &Request<'_>, records: Option<&Crdt>) -> bool {
 
 /// Whether a write has the same effect, whatever its keys held.
 fn replaces(spec: &Spec, args: &Args<'_>) -> bool {
-    always_answers_ok(spec, args) || matches!(spec.name, "del" | "unlink" | "flushdb" | "flushall")
+    always_replies_ok(spec, args) || matches!(spec.name, "del" | "unlink" | "flushdb" | "flushall")
 }
 
 /// Whether each key of a command has a floor. No older record counts below one (R5).

@@ -59,7 +59,7 @@ pub(super) struct Sweeper {
     /// Whether the settled time may have moved, or the last sweep has left something.
     is_due: bool,
     /// The share of this replica in [`crate::config::Limits::tombstones`].
-    most_tombstones: u64,
+    max_tombstones: u64,
     absentees: Absentees,
     /// The last turn in which it has swept for lack of memory. A turn has one sweep.
     relieved_at: Option<Instant>,
@@ -69,7 +69,7 @@ impl Default for Sweeper {
     fn default() -> Self {
         Self {
             is_due: false,
-            most_tombstones: u64::MAX,
+            max_tombstones: u64::MAX,
             absentees: Absentees::default(),
             relieved_at: None,
         }
@@ -89,8 +89,8 @@ impl Sweeper {
         self.is_due = false;
     }
 
-    pub(super) fn allow_tombstones(&mut self, most: u64) {
-        self.most_tombstones = most;
+    pub(super) fn allow_tombstones(&mut self, max: u64) {
+        self.max_tombstones = max;
     }
 
     /// Follows the members that are away, until they have handed their records over.
@@ -105,7 +105,7 @@ impl Sweeper {
         }
         for (node, due) in &mut *list {
             let is_away = matches!(ring.member(*node), Some((_, State::Away)));
-            let soon = now.plus(Span(2 * context.config.timing.patience.0));
+            let soon = now.plus(Span(2 * context.config.timing.request_timeout.0));
             *due = (!is_away).then(|| due.unwrap_or(soon));
         }
         for (member, state) in ring.members() {
@@ -131,9 +131,9 @@ impl Sweeper {
         let settled =
             WallTime(now.0.saturating_sub(context.config.timing.resend_every.as_millis()));
         let grace = Span(0);
-        let most_tombstones = u64::MAX;
+        let max_tombstones = u64::MAX;
         let steps = STEPS_BETWEEN_LOOKS;
-        let sweep = Sweep { now, settled, grace, seen_by_peers: &[], most_tombstones, steps };
+        let sweep = Sweep { now, settled, grace, seen_by_peers: &[], max_tombstones, steps };
         let keeps = Keeps { expired: lags(peers, rounds, context), flushes: true };
         let mut more = crdt.has_garbage(settled);
         while more && relief.bytes > 0 && relief.steps > 0 {
@@ -172,7 +172,7 @@ impl Sweeper {
         if self.relieved_at == Some(context.now.mono) {
             return;
         }
-        let is_due = core::mem::take(&mut self.is_due) || crdt.tombstones() > self.most_tombstones;
+        let is_due = core::mem::take(&mut self.is_due) || crdt.tombstones() > self.max_tombstones;
         if !is_due || !crdt.has_sweepable() || !is_first(id, context) {
             return;
         }
@@ -199,7 +199,7 @@ impl Sweeper {
             settled,
             grace: Span::millis(u64::from(context.ring.settings().grace_s) * 1_000),
             seen_by_peers: &seen_by_peers,
-            most_tombstones: self.most_tombstones,
+            max_tombstones: self.max_tombstones,
             steps: config.limits.write_steps + written.min(steps_of(config)),
         };
         let swept = crdt.sweep_except(sweep, Keeps { expired, flushes: false });

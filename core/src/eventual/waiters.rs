@@ -1,4 +1,4 @@
-//! Writes whose answers wait for the disk here, then for the reports of peers; and WAIT.
+//! Writes whose replies wait for the disk here, then for the reports of peers; and WAIT.
 //!
 //! **Invariant: a write is answered only once its batch is on the disk here, and on as many others
 //! as its level asks for.** The level `reachable` asks for all that keep up.
@@ -15,7 +15,7 @@ use crate::message::{Eventual, Fate, Finding, Query, QueryReply, Synced, Ticket}
 use crate::ring::Ack;
 use crate::time::Instant;
 
-/// The buffer for the answers of a turn is kept up to this capacity.
+/// The buffer for the replies of a turn is kept up to this capacity.
 const KEPT_BYTES: usize = 16 << 10;
 
 /// The commands that wait at one replica.
@@ -44,9 +44,9 @@ struct BatchWrites {
     /// Its last dot, and whether the replica still has that actor.
     last: Dot,
     is_reported: bool,
-    /// Each write with its level, and the place of its answer.
+    /// Each write with its level, and the place of its reply.
     writes: Vec<(Origin, Ack, Range<usize>)>,
-    answers: Vec<u8>,
+    replies: Vec<u8>,
 }
 
 /// A write that waits for peers.
@@ -54,7 +54,7 @@ struct BatchWrites {
 struct Copying {
     origin: Origin,
     sequence: u64,
-    answer: Vec<u8>,
+    reply: Vec<u8>,
     until: Instant,
 }
 
@@ -68,11 +68,11 @@ pub(super) struct Wait {
     pub(super) wanted: i64,
     pub(super) sequence: u64,
     pub(super) until: Instant,
-    /// For WAITAOF: no answer leaves before this entry is synced.
+    /// For WAITAOF: no reply leaves before this entry is synced.
     pub(super) synced: Option<Index>,
 }
 
-/// An answer that is true once the log is on disk up to `index`.
+/// A reply that is true once the log is on disk up to `index`.
 #[derive(Debug)]
 pub(super) struct Confirmation {
     pub(super) index: Index,
@@ -86,28 +86,28 @@ impl Waiters {
         !self.open.writes.is_empty()
     }
 
-    /// The buffer for the answer to the next write.
-    pub(super) fn answers(&mut self) -> &mut Vec<u8> {
-        &mut self.open.answers
+    /// The buffer for the reply to the next write.
+    pub(super) fn replies(&mut self) -> &mut Vec<u8> {
+        &mut self.open.replies
     }
 
-    /// Adds a write to the open batch. Its answer is in [`Self::answers`]. Returns its size.
+    /// Adds a write to the open batch. Its reply is in [`Self::replies`]. Returns its size.
     pub(super) fn add(&mut self, origin: Origin, level: Ack) -> usize {
-        let start = self.open.writes.last().map_or(0, |(.., answer)| answer.end);
-        self.open.writes.push((origin, level, start..self.open.answers.len()));
-        self.open.answers.len() - start
+        let start = self.open.writes.last().map_or(0, |(.., reply)| reply.end);
+        self.open.writes.push((origin, level, start..self.open.replies.len()));
+        self.open.replies.len() - start
     }
 
-    /// Appends to the answer of the last write.
+    /// Appends to the reply of the last write.
     pub(super) fn extend_last(&mut self, rest: &[u8]) {
-        self.open.answers.extend_from_slice(rest);
-        self.open.writes.last_mut().expect("its batch is open").2.end = self.open.answers.len();
+        self.open.replies.extend_from_slice(rest);
+        self.open.writes.last_mut().expect("its batch is open").2.end = self.open.replies.len();
     }
 
-    /// Bytes of all answers.
+    /// Bytes of all replies.
     pub(super) fn bytes(&self) -> usize {
-        let batches = self.batches().map(|batch| batch.answers.len());
-        batches.chain(self.copying.iter().flatten().map(|write| write.answer.len())).sum()
+        let batches = self.batches().map(|batch| batch.replies.len());
+        batches.chain(self.copying.iter().flatten().map(|write| write.reply.len())).sum()
     }
 
     fn batches(&self) -> impl Iterator<Item = &BatchWrites> {
@@ -122,7 +122,7 @@ impl Waiters {
     }
 
     /// Answers the writes of level `local` up to the entry `durable`. The others wait for peers.
-    pub(super) fn answer_synced(
+    pub(super) fn reply_to_synced(
         &mut self,
         id: PartitionId,
         durable: Index,
@@ -131,14 +131,16 @@ impl Waiters {
         while let Some(mut batch) = self.syncing.pop_front_if(|batch| batch.index <= durable) {
             self.tell_last_dot(id, &batch, context);
             let goes_on = |it: &mut (_, Ack, _)| it.1 != Ack::Reachable || !batch.is_reported;
-            for (origin, level, answer) in batch.writes.extract_if(.., goes_on) {
-                let answer = &batch.answers[answer];
+            for (origin, level, response) in batch.writes.extract_if(.., goes_on) {
+                let response = &batch.replies[response];
                 match (level, batch.is_reported.then_some(batch.last.sequence)) {
-                    (Ack::Local | Ack::Reachable, _) => context.answer_bytes(id, origin, answer),
+                    (Ack::Local | Ack::Reachable, _) => {
+                        context.reply_bytes_to(id, origin, response)
+                    }
                     (_, None) => lose(id, origin, context),
                     (_, Some(sequence)) => {
-                        let until = context.now.mono.plus(context.config.timing.patience);
-                        let copying = Copying { origin, sequence, answer: answer.to_vec(), until };
+                        let until = context.now.mono.plus(context.config.timing.request_timeout);
+                        let copying = Copying { origin, sequence, reply: response.to_vec(), until };
                         self.copying[usize::from(level == Ack::All)].push_back(copying);
                     }
                 }
@@ -153,12 +155,12 @@ impl Waiters {
             && let Some(Confirmation { to, reply, .. }) =
                 self.confirmations.pop_front_if(|it| it.index <= durable)
         {
-            context.answer_query(to, &reply);
+            context.reply_to_query(to, &reply);
         }
     }
 
     /// Answers the writes of level `reachable` that wait for no peer any more.
-    pub(super) fn answer_spread(
+    pub(super) fn reply_to_spread(
         &mut self,
         id: PartitionId,
         peers: &mut RowPeers,
@@ -177,11 +179,11 @@ impl Waiters {
 
     /// Answers the remaining writes of a batch, and keeps its buffers.
     fn end_batch(&mut self, id: PartitionId, mut batch: BatchWrites, context: &mut Context<'_>) {
-        for (origin, _, answer) in batch.writes.drain(..) {
-            context.answer_bytes(id, origin, &batch.answers[answer]);
+        for (origin, _, reply) in batch.writes.drain(..) {
+            context.reply_bytes_to(id, origin, &batch.replies[reply]);
         }
-        batch.answers.clear();
-        batch.answers.shrink_to(KEPT_BYTES);
+        batch.replies.clear();
+        batch.replies.shrink_to(KEPT_BYTES);
         self.spare = batch;
     }
 
@@ -196,29 +198,29 @@ impl Waiters {
         let mut told = Vec::new();
         let mut has_own = false;
         for (origin, ..) in batch.writes.iter().rev() {
-            let Origin::Peer { node, life, attempt, id } = *origin else {
+            let Origin::Peer { node, boot, attempt, id } = *origin else {
                 has_own = true;
                 continue;
             };
             if !told.contains(&node) {
                 told.push(node);
-                let synced = Synced { life, attempt, id, last };
+                let synced = Synced { boot, attempt, id, last };
                 context.send_eventual(node, partition, Eventual::Synced(synced));
             }
         }
         self.own_batches.extend(has_own.then_some(last));
     }
 
-    /// Keeps an answer until it is true, unless too many are here. Its receiver asks again.
-    pub(super) fn confirm(&mut self, confirmation: Confirmation, most: usize) {
-        if self.confirmations.len() < most {
+    /// Keeps a reply until it is true, unless too many are here. Its receiver asks again.
+    pub(super) fn confirm(&mut self, confirmation: Confirmation, max: usize) {
+        if self.confirmations.len() < max {
             self.confirmations.push_back(confirmation);
         }
     }
 
     /// Answers the writes that enough peers have. A write that has waited too long is applied, so
-    /// neither its answer nor an error would be true.
-    pub(super) fn answer_copied(
+    /// neither its reply nor an error would be true.
+    pub(super) fn reply_to_copied(
         &mut self,
         id: PartitionId,
         is_copied: impl Fn(Ack, u64) -> bool,
@@ -227,7 +229,7 @@ impl Waiters {
         for (level, queue) in [Ack::Majority, Ack::All].into_iter().zip(&mut self.copying) {
             while let Some(write) = queue.front() {
                 if is_copied(level, write.sequence) {
-                    context.answer_bytes(id, write.origin, &write.answer);
+                    context.reply_bytes_to(id, write.origin, &write.reply);
                 } else if write.until <= context.now.mono {
                     lose(id, write.origin, context);
                 } else {
@@ -239,14 +241,14 @@ impl Waiters {
     }
 
     /// Keeps a query for WAIT, unless too many are here. Its sender repeats it.
-    pub(super) fn add_wait(&mut self, wait: Wait, most: usize) {
-        if self.waits.len() < most {
+    pub(super) fn add_wait(&mut self, wait: Wait, max: usize) {
+        if self.waits.len() < max {
             self.waits.push(wait);
         }
     }
 
     /// Answers the queries that have counted enough peers, or have waited long enough.
-    pub(super) fn answer_waits(
+    pub(super) fn reply_to_waits(
         &mut self,
         peers: &RowPeers,
         durable: Index,
@@ -261,7 +263,7 @@ impl Waiters {
             let reached = i64::from(peers.copies(sequence, synced.is_some(), context) as u32);
             let waits = reached < wanted && context.now.mono < until;
             if !waits {
-                context.answer_query(from, &query.reply(Finding::Replicas { ticket, reached }));
+                context.reply_to_query(from, &query.reply(Finding::Replicas { ticket, reached }));
             }
             waits
         });
@@ -280,7 +282,7 @@ impl Waiters {
         }
     }
 
-    /// The receivers of all answers that are held back.
+    /// The receivers of all replies that are held back.
     pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
         let syncing = self.batches().flat_map(|batch| &batch.writes).map(|write| write.0);
         syncing.chain(self.copying.iter().flatten().map(|write| write.origin))
@@ -294,7 +296,7 @@ impl Waiters {
     }
 }
 
-/// Gives up the answer to a write that was applied. Its client gets `UNKNOWN`.
+/// Gives up the reply to a write that was applied. Its client gets `UNKNOWN`.
 fn lose(id: PartitionId, origin: Origin, context: &mut Context<'_>) {
     match origin {
         Origin::Peer { .. } => context.not_taken(id, origin, Fate::Overwritten, Term(0), None),

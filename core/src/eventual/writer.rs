@@ -7,18 +7,18 @@ use alloc::vec::Vec;
 
 use crate::context::Context;
 use crate::dots::Dot;
-use crate::ids::{Life, NodeId, PartitionId};
-use crate::message::{Answer, Finding, Query, Question, Synced};
+use crate::ids::{Boot, NodeId, PartitionId};
+use crate::message::{Finding, ForwardReply, Query, Question, Synced};
 
 /// The writer of one partition, for one node.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
-    present: Option<(NodeId, Life)>,
+    present: Option<(NodeId, Boot)>,
     /// The last dot of its last synced batch with writes of this node.
     last: Option<Dot>,
     /// The attempt and id of the last forwarded write up to that dot, and of the last one answered.
     covered: (u64, u64),
-    answered: (u64, u64),
+    replied: (u64, u64),
     departures: Vec<Departure>,
 }
 
@@ -36,8 +36,8 @@ impl Writer {
         self.present.map(|(node, _)| node)
     }
 
-    /// This life of this node gets a write.
-    pub(super) fn note(&mut self, writer: (NodeId, Life)) {
+    /// This boot of this node gets a write.
+    pub(super) fn note(&mut self, writer: (NodeId, Boot)) {
         if self.present != Some(writer) {
             self.depart();
             self.present = Some(writer);
@@ -45,8 +45,8 @@ impl Writer {
     }
 
     /// The writer on another node has acknowledged a write.
-    pub(super) fn note_answer(&mut self, answer: &Answer<'_>) {
-        self.answered = self.answered.max((answer.attempt, answer.id));
+    pub(super) fn note_reply(&mut self, reply: &ForwardReply<'_>) {
+        self.replied = self.replied.max((reply.attempt, reply.id));
     }
 
     /// The writer on another node has synced a batch.
@@ -73,7 +73,7 @@ impl Writer {
 
     #[cold]
     fn depart(&mut self) {
-        if self.covered < self.answered {
+        if self.covered < self.replied {
             self.departures.push(Departure::Unknown);
         } else {
             self.leave(self.last);
@@ -82,21 +82,21 @@ impl Writer {
     }
 
     /// Forgets a writer that is gone, before the next write does. So the loss concerns no client
-    /// that begins to write later. It stays while its answers are `awaited`.
+    /// that begins to write later. It stays while its replies are `awaited`.
     pub(super) fn check(
         &mut self,
         id: PartitionId,
         has_replica: bool,
-        awaited: Option<(NodeId, Life)>,
+        awaited: Option<(NodeId, Boot)>,
         context: &Context<'_>,
     ) {
-        let is_gone = |(node, life): (NodeId, Life)| {
+        let is_gone = |(node, boot): (NodeId, Boot)| {
             if node == context.config.node {
-                return !has_replica || life != context.life;
+                return !has_replica || boot != context.boot;
             }
             !context.ring.row(id).has(node)
                 || !context.seems_alive(node)
-                || context.peers.peer(node).is_none_or(|it| it.life != life)
+                || context.peers.peer(node).is_none_or(|it| it.boot != boot)
         };
         if self.present != awaited && self.present.is_some_and(is_gone) {
             self.depart();
@@ -104,14 +104,14 @@ impl Writer {
     }
 
     /// Answers a query while there is no writer. Only the writes of former ones can lack copies.
-    pub(super) fn answer_without(&self, query: &Query<'_>, context: &mut Context<'_>) {
+    pub(super) fn reply_without(&self, query: &Query<'_>, context: &mut Context<'_>) {
         let others = context.ring.row(query.partition).target.len().saturating_sub(1);
         let reached = i64::from(others as u32);
         if let Question::Replicas { ticket, .. } = query.question
             && self.departures.is_empty()
         {
             let reply = query.reply(Finding::Replicas { ticket, reached });
-            context.answer_query(context.config.node, &reply);
+            context.reply_to_query(context.config.node, &reply);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The queries of a backup, and their answers. Each may be lost or come twice.
+//! The queries of a backup, and their replies. Each may be lost or come twice.
 
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ pub(crate) struct BackupQuestion {
     pub(crate) backup: u64,
     /// The node to ask. `None`: the leader.
     pub(crate) node: Option<NodeId>,
-    /// [`BackupAnswer::shadow`], once it is known.
+    /// [`BackupReply::shadow`], once it is known.
     pub(crate) shadow: u64,
     pub(crate) step: BackupStep,
 }
@@ -48,9 +48,9 @@ pub(crate) struct PageRange {
     pub(crate) last: u64,
 }
 
-/// The answer to a [`BackupQuestion`].
+/// The reply to a [`BackupQuestion`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BackupAnswer<'a> {
+pub(crate) struct BackupReply<'a> {
     pub(crate) backup: u64,
     /// The node that answers.
     pub(crate) node: NodeId,
@@ -59,7 +59,7 @@ pub(crate) struct BackupAnswer<'a> {
     pub(crate) outcome: BackupOutcome<'a>,
 }
 
-/// The content of a [`BackupAnswer`].
+/// The content of a [`BackupReply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BackupOutcome<'a> {
     /// Answers [`BackupStep::Probe`].
@@ -151,7 +151,7 @@ impl BackupQuestion {
     }
 }
 
-impl<'a> BackupAnswer<'a> {
+impl<'a> BackupReply<'a> {
     pub(super) fn put(&self, buffer: &mut Vec<u8>) {
         put_u64(buffer, self.backup);
         put_leader(buffer, Some(self.node));

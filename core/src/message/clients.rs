@@ -7,13 +7,13 @@ use alloc::vec::Vec;
 use super::CLIENTS;
 use super::encode::begin;
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
-use crate::ids::Life;
+use crate::ids::Boot;
 use crate::time::Instant;
 
 /// Names a command or a stream among all that an engine has begun. Later ones are larger.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Exchange {
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) serial: u64,
 }
 
@@ -39,9 +39,9 @@ pub(crate) enum RedirectStep<'a> {
     Invalidate { id: u64, keys: &'a [u8] },
     /// No client redirects to this target any more.
     Remove(u64),
-    /// The answer to [`Feedback::Poll`].
+    /// The reply to [`Feedback::Poll`].
     Echo(Instant),
-    /// The answer to [`Feedback::CatchUp`].
+    /// The reply to [`Feedback::CatchUp`].
     CaughtUp(Instant),
 }
 
@@ -80,7 +80,7 @@ impl<'a> AboutClients<'a> {
         };
         let start = begin(buffer, CLIENTS);
         put_u8(buffer, verb);
-        for field in [exchange.life.0, exchange.serial, number, value] {
+        for field in [exchange.boot.0, exchange.serial, number, value] {
             put_u64(buffer, field);
         }
         put_bytes(buffer, bytes);
@@ -89,7 +89,7 @@ impl<'a> AboutClients<'a> {
 
     pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
         let verb = reader.u8()?;
-        let exchange = Exchange { life: Life(reader.u64()?), serial: reader.u64()? };
+        let exchange = Exchange { boot: Boot(reader.u64()?), serial: reader.u64()? };
         let number = reader.u64()?;
         let redirect = |step| Self::Redirect { stream: exchange, number, step };
         let feedback = |feedback| Self::Feedback { stream: exchange, feedback };

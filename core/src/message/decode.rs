@@ -3,23 +3,24 @@
 use alloc::vec::Vec;
 
 use super::{
-    ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
-    ASK_REPAIRS, ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, Answer,
-    AppendEntries, AppendRefused, AppendReply, AskRepairs, AudienceReport, BLANK, CLIENTS, CROWDED,
-    CommandName, DELIVERY, DEPARTED, DIGEST, DISK_SHARE, Delivery, DiskShare, EVENTUAL, EventPlace,
-    FORWARD, Fate, Forward, Fragment, HANDBACK, HANDOFF, HEADER, HEARTBEAT, HISTORY, Handback,
-    Handoff, Heartbeat, HistoryReport, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot,
-    InstallSnapshotReply, LEADING, LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, NEEDS_DISKS,
-    NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Permit, Published, QUERY, QUERY_REPLY,
-    RELAY, REPAIRS, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay,
-    Repairs, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
-    TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, memo, query, room,
+    ACCESSES, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_REPAIRS,
+    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, AUDIENCE, AboutClients, Agreed, AppendEntries,
+    AppendRefused, AppendReply, AskRepairs, AudienceReport, BLANK, CLIENTS, CROWDED, CommandName,
+    DELIVERY, DEPARTED, DIGEST, DISK_SHARE, Delivery, DiskShare, EVENTUAL, EventPlace, FORWARD,
+    FORWARD_REPLY, FRAGMENT, Fate, Forward, ForwardReply, Fragment, HANDBACK, HANDOFF, HEADER,
+    HEADROOM, HEARTBEAT, HISTORY, Handback, Handoff, Heartbeat, HistoryReport, INSTALL_SNAPSHOT,
+    INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MAX, MEMO,
+    MESSAGES_LOST, Message, NEEDS_DISKS, NUMBERED_HEADROOM, PAUSE_REPLIES, PERMIT, PUBLISHED,
+    Permit, Published, QUERY, QUERY_REPLY, RELAY, REPAIRS, REQUEST_VOTE, REQUEST_VOTE_REPLY,
+    RESIGNED, RING, RING_CHANGES, Relay, Repairs, RequestVote, RequestVoteReply, STORED_USERS,
+    SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual,
+    headroom, memo, query,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
-use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, ClientId, Epoch, Index, KEYSPACES, Keyspace, NodeId, PartitionId, Term};
 use crate::message::Manner;
-use crate::peers::{DiskReport, LivesReport, SnapshotStage};
+use crate::peers::{BootsReport, DiskReport, SnapshotStage};
 use crate::resp::Proto;
 use crate::time::{Span, Stamp, WallTime};
 
@@ -29,7 +30,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, Malfo
     let (Ok(length), Ok(inverted)) = (reader.u32(), reader.u32()) else {
         return Ok(None);
     };
-    if length == 0 || length != !inverted || length as usize > MOST {
+    if length == 0 || length != !inverted || length as usize > MAX {
         return Err(Malformed);
     }
     let length = length as usize;
@@ -49,7 +50,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, Malfo
 }
 
 /// Whether a frame declares more bytes than this node has memory for. It takes the largest command
-/// of any node, and the answers to its own commands.
+/// of any node, and the replies to its own commands.
 pub(crate) fn is_too_long(frame: &[u8], limits: &Limits) -> bool {
     length_of(frame) > 2 * limits.result_bytes.max(Limits::default().command_bytes)
 }
@@ -58,7 +59,7 @@ pub(crate) fn is_too_long(frame: &[u8], limits: &Limits) -> bool {
 pub(crate) fn length_of(frame: &[u8]) -> usize {
     let mut reader = Reader::new(frame);
     match (reader.u32(), reader.u32()) {
-        (Ok(length), Ok(inverted)) if length == !inverted && length as usize <= MOST => {
+        (Ok(length), Ok(inverted)) if length == !inverted && length as usize <= MAX => {
             HEADER + length as usize
         }
         _ => 0,
@@ -80,25 +81,27 @@ pub(crate) fn head_of_command(start: &[u8]) -> Option<Message<'_>> {
 /// Reads the arguments of a forwarded command, which are its last field.
 pub(super) type TakeArgs<'a> = fn(&mut Reader<'a>) -> Result<&'a [u8], Malformed>;
 
-/// Whether a frame is an [`Answer`].
-pub(crate) fn is_answer(frame: &[u8]) -> bool {
-    frame.get(HEADER) == Some(&ANSWER)
+/// Whether a frame is an [`ForwardReply`].
+pub(crate) fn is_reply(frame: &[u8]) -> bool {
+    frame.get(HEADER) == Some(&FORWARD_REPLY)
 }
 
-/// The command that a whole frame answers, if it is an [`Answer`].
-pub(super) fn answered_by(frame: &[u8]) -> Option<CommandName> {
-    let body = frame.get(HEADER + 1..).filter(|_| is_answer(frame))?;
-    take_answer(&mut Reader::new(body)).ok().map(|answer| answer.command())
+/// The command that a whole frame answers, if it is an [`ForwardReply`].
+pub(super) fn replied_by(frame: &[u8]) -> Option<CommandName> {
+    let body = frame.get(HEADER + 1..).filter(|_| is_reply(frame))?;
+    take_reply(&mut Reader::new(body)).ok().map(|reply| reply.command())
 }
 
-/// Takes an answer out of its frame: all fields but the bytes, which stay in their buffer.
-pub(crate) fn open_answer(mut frame: Vec<u8>) -> Result<(Answer<'static>, Vec<u8>), Malformed> {
-    let Some((Message::Answer(answer), _)) = decode(&frame)? else { return Err(Malformed) };
-    let start = frame.len() - answer.bytes.len();
-    let Answer { partition, life, attempt, id, fate, term, leader, .. } = answer;
+/// Takes a reply out of its frame: all fields but the bytes, which stay in their buffer.
+pub(crate) fn open_reply(
+    mut frame: Vec<u8>,
+) -> Result<(ForwardReply<'static>, Vec<u8>), Malformed> {
+    let Some((Message::ForwardReply(reply), _)) = decode(&frame)? else { return Err(Malformed) };
+    let start = frame.len() - reply.bytes.len();
+    let ForwardReply { partition, boot, attempt, id, fate, term, leader, .. } = reply;
     frame.drain(..start);
-    let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes: &[] };
-    Ok((answer, frame))
+    let reply = ForwardReply { partition, boot, attempt, id, fate, term, leader, bytes: &[] };
+    Ok((reply, frame))
 }
 
 fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
@@ -106,7 +109,9 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
     let message = match kind {
         HEARTBEAT => Message::Heartbeat(take_heartbeat(&mut reader)?),
         RELAY => Message::Relay(take_relay(&mut reader)?),
-        ROOM | NUMBERED_ROOM => room::take_message(kind == NUMBERED_ROOM, &mut reader)?,
+        HEADROOM | NUMBERED_HEADROOM => {
+            headroom::take_message(kind == NUMBERED_HEADROOM, &mut reader)?
+        }
         ASK_LEADS => Message::AskLeads,
         PAUSE_REPLIES => Message::PauseReplies(flag(reader.u8()?)?),
         CROWDED => Message::Crowded(reader.u64()?),
@@ -125,7 +130,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         QUERY => Message::Query(query::take_query(&mut reader)?),
         QUERY_REPLY => Message::QueryReply(query::take_query_reply(&mut reader)?),
         LEADING => Message::Leading(reader.take(reader.len())?),
-        LEADS => Message::Leads { life: Life(reader.u64()?), pairs: reader.bytes()? },
+        LEADS => Message::Leads { boot: Boot(reader.u64()?), pairs: reader.bytes()? },
         APPEND_ENTRIES => Message::AppendEntries(take_append(&mut reader)?),
         APPEND_REPLY => Message::AppendReply(take_append_reply(&mut reader)?),
         APPEND_REFUSED => Message::AppendRefused(take_behind(&mut reader)?),
@@ -149,8 +154,8 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         },
         BLANK => Message::Blank { partition: PartitionId(reader.u32()?), ask: flag(reader.u8()?)? },
         FORWARD => Message::Forward(take_forward(&mut reader, Reader::bytes)?),
-        ANSWER => Message::Answer(take_answer(&mut reader)?),
-        PIECE => Message::Piece(take_piece(&mut reader)?),
+        FORWARD_REPLY => Message::ForwardReply(take_reply(&mut reader)?),
+        FRAGMENT => Message::Fragment(take_fragment(&mut reader)?),
         HANDOFF => Message::Handoff(take_handoff(&mut reader)?),
         HANDBACK => Message::Handback(take_handback(&mut reader)?),
         LED => Message::Led {
@@ -219,7 +224,7 @@ pub(super) fn flag(byte: u8) -> Result<bool, Malformed> {
     }
 }
 
-fn take_piece<'a>(reader: &mut Reader<'a>) -> Result<Fragment<'a>, Malformed> {
+fn take_fragment<'a>(reader: &mut Reader<'a>) -> Result<Fragment<'a>, Malformed> {
     let number = reader.u64()?;
     let from = reader.u64()?;
     Ok(Fragment { number, from, last: flag(reader.u8()?)?, bytes: reader.bytes()? })
@@ -252,7 +257,7 @@ fn take_append_reply(reader: &mut Reader<'_>) -> Result<AppendReply, Malformed> 
     Ok(AppendReply {
         partition: PartitionId(reader.u32()?),
         term: Term(reader.u64()?),
-        life: Life(reader.u64()?),
+        boot: Boot(reader.u64()?),
         matched: Index(reader.u64()?),
         commit: Index(reader.u64()?),
         round: reader.u64()?,
@@ -264,7 +269,7 @@ fn take_behind(reader: &mut Reader<'_>) -> Result<AppendRefused, Malformed> {
     Ok(AppendRefused {
         partition: PartitionId(reader.u32()?),
         term: Term(reader.u64()?),
-        life: Life(reader.u64()?),
+        boot: Boot(reader.u64()?),
         refused: Index(reader.u64()?),
         last: Index(reader.u64()?),
         damaged: flag(reader.u8()?)?,
@@ -331,8 +336,8 @@ pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malform
 
 fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malformed> {
     let heartbeat = Heartbeat {
-        life: Life(reader.u64()?),
-        knows: Life(reader.u64()?),
+        boot: Boot(reader.u64()?),
+        knows: Boot(reader.u64()?),
         stalled: flag(reader.u8()?)?,
         hears: flag(reader.u8()?)?,
         direct: flag(reader.u8()?)?,
@@ -348,7 +353,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         loads_index: false,
         owes_messages: false,
         disk: None,
-        lives: None,
+        boots: None,
     };
     // The flags are left out unless one is set.
     if reader.is_empty() {
@@ -356,25 +361,25 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
     }
     let flags @ 1..=63 = reader.u8()? else { return Err(Malformed) };
     let disk = (flags & 2 != 0).then(|| take_disk_report(reader)).transpose()?;
-    let lives = (flags & 4 != 0).then(|| take_lives_report(reader)).transpose()?;
+    let boots = (flags & 4 != 0).then(|| take_boots_report(reader)).transpose()?;
     Ok(Heartbeat {
         skips_syncs: flags & 1 != 0,
         builds_index: flags & 8 != 0,
         loads_index: flags & 16 != 0,
         owes_messages: flags & 32 != 0,
         disk,
-        lives,
+        boots,
         ..heartbeat
     })
 }
 
-fn take_lives_report(reader: &mut Reader<'_>) -> Result<LivesReport, Malformed> {
-    Ok(LivesReport {
+fn take_boots_report(reader: &mut Reader<'_>) -> Result<BootsReport, Malformed> {
+    Ok(BootsReport {
         is_substitute: flag(reader.u8()?)?,
-        follows: Life(reader.u64()?),
+        follows: Boot(reader.u64()?),
         is_latest_trusted: flag(reader.u8()?)?,
-        before: Life(reader.u64()?),
-        trusted_before: Life(reader.u64()?),
+        before: Boot(reader.u64()?),
+        trusted_before: Boot(reader.u64()?),
     })
 }
 
@@ -392,7 +397,7 @@ fn take_disk_report(reader: &mut Reader<'_>) -> Result<DiskReport, Malformed> {
 fn take_relay<'a>(reader: &mut Reader<'a>) -> Result<Relay<'a>, Malformed> {
     let from = NodeId(reader.u32()?);
     let to = NodeId(reader.u32()?);
-    Ok(Relay { from, to, life: Life(reader.u64()?), frame: reader.bytes()? })
+    Ok(Relay { from, to, boot: Boot(reader.u64()?), frame: reader.bytes()? })
 }
 
 #[inline]
@@ -402,7 +407,7 @@ fn take_forward<'a>(
 ) -> Result<Forward<'a>, Malformed> {
     let partition = PartitionId(reader.u32()?);
     let term = Term(reader.u64()?);
-    let life = Life(reader.u64()?);
+    let boot = Boot(reader.u64()?);
     let attempt = reader.u64()?;
     let place = reader.u64()?;
     let id = reader.u64()?;
@@ -416,7 +421,7 @@ fn take_forward<'a>(
     let proto = take_proto(reader)?;
     let keyspace = take_keyspace(reader)?;
     let args = take_args(reader)?;
-    Ok(Forward { partition, term, life, attempt, place, id, write, manner, proto, keyspace, args })
+    Ok(Forward { partition, term, boot, attempt, place, id, write, manner, proto, keyspace, args })
 }
 
 fn take_handoff<'a>(reader: &mut Reader<'a>) -> Result<Handoff<'a>, Malformed> {
@@ -430,10 +435,10 @@ fn take_handoff<'a>(reader: &mut Reader<'a>) -> Result<Handoff<'a>, Malformed> {
     })
 }
 
-fn take_answer<'a>(reader: &mut Reader<'a>) -> Result<Answer<'a>, Malformed> {
-    Ok(Answer {
+fn take_reply<'a>(reader: &mut Reader<'a>) -> Result<ForwardReply<'a>, Malformed> {
+    Ok(ForwardReply {
         partition: PartitionId(reader.u32()?),
-        life: Life(reader.u64()?),
+        boot: Boot(reader.u64()?),
         attempt: reader.u64()?,
         id: reader.u64()?,
         fate: match reader.u8()? {
@@ -454,7 +459,7 @@ fn take_answer<'a>(reader: &mut Reader<'a>) -> Result<Answer<'a>, Malformed> {
 }
 
 pub(crate) fn take_sequence(reader: &mut Reader<'_>) -> Result<Sequence, Malformed> {
-    Ok(Sequence { life: Life(reader.u64()?), number: reader.u64()?, settled: reader.u64()? })
+    Ok(Sequence { boot: Boot(reader.u64()?), number: reader.u64()?, settled: reader.u64()? })
 }
 
 pub(crate) fn take_proto(reader: &mut Reader<'_>) -> Result<Proto, Malformed> {

@@ -5,21 +5,21 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::{
-    ACCESSES, ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS,
-    ASK_RING, ASK_SUBSCRIBERS, ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused,
-    AppendReply, BLANK, CROWDED, DEPARTED, DIGEST, FORWARD, Fate, Forward, Fragment, HANDBACK,
-    HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY,
-    InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED, MESSAGES_LOST, Message,
-    NEEDS_DISKS, NUMBERED_ROOM, PAUSE_REPLIES, PERMIT, PIECE, PUBLISHED, Published, RELAY,
-    REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote,
-    RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
-    WITHDRAWN, check, eventual, memo, query, room,
+    ACCESSES, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_AUDIENCE, ASK_LEADS, ASK_RING,
+    ASK_SUBSCRIBERS, ASK_USERS, Agreed, AppendEntries, AppendRefused, AppendReply, BLANK, CROWDED,
+    DEPARTED, DIGEST, FORWARD, FORWARD_REPLY, FRAGMENT, Fate, Forward, ForwardReply, Fragment,
+    HANDBACK, HANDOFF, HEADER, HEADROOM, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
+    INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADING, LEADS, LED,
+    MESSAGES_LOST, Message, NEEDS_DISKS, NUMBERED_HEADROOM, PAUSE_REPLIES, PERMIT, PUBLISHED,
+    Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, Relay,
+    RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
+    TIMEOUT_NOW, Ticket, WITHDRAWN, check, eventual, headroom, memo, query,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
+use crate::headroom::{Occupancy, Serial};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
 use crate::resp::{Args, Proto};
-use crate::room::{Occupancy, Serial};
 use crate::rope::{Rope, announce};
 
 /// Opens a frame in the buffer of a node; [`finish`] closes it.
@@ -81,11 +81,11 @@ pub(crate) fn put_proto(buffer: &mut Vec<u8>, proto: Proto) {
     put_u8(buffer, if proto == Proto::Resp3 { 3 } else { 2 });
 }
 
-fn put_room(buffer: &mut Vec<u8>, report: &Occupancy, serial: Option<Serial>) -> usize {
-    let start = begin(buffer, if serial.is_some() { NUMBERED_ROOM } else { ROOM });
-    room::put(buffer, report);
-    if let Some(Serial { life, number }) = serial {
-        put_u64(buffer, life.0);
+fn put_headroom(buffer: &mut Vec<u8>, report: &Occupancy, serial: Option<Serial>) -> usize {
+    let start = begin(buffer, if serial.is_some() { NUMBERED_HEADROOM } else { HEADROOM });
+    headroom::put(buffer, report);
+    if let Some(Serial { boot, number }) = serial {
+        put_u64(buffer, boot.0);
         put_u64(buffer, number);
     }
     start
@@ -99,9 +99,9 @@ fn put_fields(buffer: &mut Vec<u8>, kind: u8, field: &[u8], rest: &[u8]) -> usiz
     start
 }
 
-fn put_leads(buffer: &mut Vec<u8>, life: u64, pairs: &[u8]) -> usize {
+fn put_leads(buffer: &mut Vec<u8>, boot: u64, pairs: &[u8]) -> usize {
     let start = begin(buffer, LEADS);
-    put_u64(buffer, life);
+    put_u64(buffer, boot);
     put_bytes(buffer, pairs);
     start
 }
@@ -121,7 +121,7 @@ fn put_digest(
 }
 
 pub(crate) fn put_sequence(buffer: &mut Vec<u8>, write: &Sequence) {
-    put_u64(buffer, write.life.0);
+    put_u64(buffer, write.boot.0);
     put_u64(buffer, write.number);
     put_u64(buffer, write.settled);
 }
@@ -146,7 +146,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::AskRing => begin(buffer, ASK_RING),
         Message::Ring(bytes) => put_opaque(buffer, RING, bytes),
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
-        Message::Room(report, serial) => put_room(buffer, report, *serial),
+        Message::Headroom(report, serial) => put_headroom(buffer, report, *serial),
         Message::DiskShare(share) => share.put(buffer),
         Message::NeedsDisks(id) => put_fields(buffer, NEEDS_DISKS, &id.0.to_le_bytes(), &[]),
         Message::Permit(permit) => {
@@ -166,7 +166,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Query(question) => query::put_query(buffer, question),
         Message::QueryReply(reply) => query::put_query_reply(buffer, reply),
         Message::Leading(pairs) => put_fields(buffer, LEADING, &[], pairs),
-        Message::Leads { life, pairs } => put_leads(buffer, life.0, pairs),
+        Message::Leads { boot, pairs } => put_leads(buffer, boot.0, pairs),
         Message::AppendEntries(append) => {
             let start = begin_append(buffer, append);
             buffer.extend_from_slice(append.entries);
@@ -194,8 +194,8 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::AskRepairs(question) => question.put(buffer),
         Message::Repairs(reply) => reply.put(buffer),
         Message::Forward(forward) => put_forward(buffer, forward),
-        Message::Answer(answer) => put_answer(buffer, answer),
-        Message::Piece(piece) => put_piece(buffer, piece),
+        Message::ForwardReply(response) => put_reply(buffer, response),
+        Message::Fragment(fragment) => put_fragment(buffer, fragment),
         Message::Handoff(handoff) => put_handoff(buffer, handoff),
         Message::Handback(handback) => {
             let start = begin(buffer, HANDBACK);
@@ -224,7 +224,7 @@ fn put_relay(buffer: &mut Vec<u8>, relay: &Relay<'_>) -> usize {
     let start = begin(buffer, RELAY);
     put_u32(buffer, relay.from.0);
     put_u32(buffer, relay.to.0);
-    put_u64(buffer, relay.life.0);
+    put_u64(buffer, relay.boot.0);
     put_bytes(buffer, relay.frame);
     start
 }
@@ -237,7 +237,7 @@ fn put_opaque(buffer: &mut Vec<u8>, kind: u8, bytes: &[u8]) -> usize {
 
 fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     let start = begin(buffer, HEARTBEAT);
-    put_u64(buffer, heartbeat.life.0);
+    put_u64(buffer, heartbeat.boot.0);
     put_u64(buffer, heartbeat.knows.0);
     put_u8(buffer, u8::from(heartbeat.stalled));
     put_u8(buffer, u8::from(heartbeat.hears));
@@ -251,7 +251,7 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     put_bytes(buffer, heartbeat.unlinked);
     let flags = u8::from(heartbeat.skips_syncs)
         | u8::from(heartbeat.disk.is_some()) << 1
-        | u8::from(heartbeat.lives.is_some()) << 2
+        | u8::from(heartbeat.boots.is_some()) << 2
         | u8::from(heartbeat.builds_index) << 3
         | u8::from(heartbeat.loads_index) << 4
         | u8::from(heartbeat.owes_messages) << 5;
@@ -264,12 +264,12 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
         }
         put_u8(buffer, disk.snapshot as u8);
     }
-    if let Some(lives) = heartbeat.lives {
-        put_u8(buffer, u8::from(lives.is_substitute));
-        put_u64(buffer, lives.follows.0);
-        put_u8(buffer, u8::from(lives.is_latest_trusted));
-        put_u64(buffer, lives.before.0);
-        put_u64(buffer, lives.trusted_before.0);
+    if let Some(boots) = heartbeat.boots {
+        put_u8(buffer, u8::from(boots.is_substitute));
+        put_u64(buffer, boots.follows.0);
+        put_u8(buffer, u8::from(boots.is_latest_trusted));
+        put_u64(buffer, boots.before.0);
+        put_u64(buffer, boots.trusted_before.0);
     }
     start
 }
@@ -314,7 +314,7 @@ fn put_short(buffer: &mut Vec<u8>, kind: u8, partition: PartitionId, term: Term)
 
 fn put_appended(buffer: &mut Vec<u8>, appended: &AppendReply) -> usize {
     let start = put_short(buffer, APPEND_REPLY, appended.partition, appended.term);
-    put_u64(buffer, appended.life.0);
+    put_u64(buffer, appended.boot.0);
     put_u64(buffer, appended.matched.0);
     put_u64(buffer, appended.commit.0);
     put_u64(buffer, appended.round);
@@ -324,7 +324,7 @@ fn put_appended(buffer: &mut Vec<u8>, appended: &AppendReply) -> usize {
 
 fn put_behind(buffer: &mut Vec<u8>, behind: &AppendRefused) -> usize {
     let start = put_short(buffer, APPEND_REFUSED, behind.partition, behind.term);
-    put_u64(buffer, behind.life.0);
+    put_u64(buffer, behind.boot.0);
     put_u64(buffer, behind.refused.0);
     put_u64(buffer, behind.last.0);
     put_u8(buffer, u8::from(behind.damaged));
@@ -372,7 +372,7 @@ fn put_chunk_taken(buffer: &mut Vec<u8>, taken: &InstallSnapshotReply) -> usize 
 
 fn put_forward(buffer: &mut Vec<u8>, forward: &Forward<'_>) -> usize {
     let start = put_short(buffer, FORWARD, forward.partition, forward.term);
-    put_u64(buffer, forward.life.0);
+    put_u64(buffer, forward.boot.0);
     put_u64(buffer, forward.attempt);
     put_u64(buffer, forward.place);
     put_u64(buffer, forward.id);
@@ -387,10 +387,10 @@ fn put_forward(buffer: &mut Vec<u8>, forward: &Forward<'_>) -> usize {
     start
 }
 
-/// The frame of an answer with these bytes, which stay in their buffer.
-pub(crate) fn frame_answer(answer: &Answer<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
+/// The frame of a reply with these bytes, which stay in their buffer.
+pub(crate) fn frame_reply(reply: &ForwardReply<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
     let mut head = Vec::new();
-    put_answer(&mut head, &Answer { bytes: &[], ..*answer });
+    put_reply(&mut head, &ForwardReply { bytes: &[], ..*reply });
     let length_at = head.len() - size_of::<u32>();
     patch_u32(&mut head, length_at, bytes.len() as u32);
     bytes.reserve_exact(head.len());
@@ -399,15 +399,15 @@ pub(crate) fn frame_answer(answer: &Answer<'_>, mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-fn put_answer(buffer: &mut Vec<u8>, answer: &Answer<'_>) -> usize {
-    let start = begin(buffer, ANSWER);
-    put_u32(buffer, answer.partition.0);
-    put_u64(buffer, answer.life.0);
-    put_u64(buffer, answer.attempt);
-    put_u64(buffer, answer.id);
+fn put_reply(buffer: &mut Vec<u8>, reply: &ForwardReply<'_>) -> usize {
+    let start = begin(buffer, FORWARD_REPLY);
+    put_u32(buffer, reply.partition.0);
+    put_u64(buffer, reply.boot.0);
+    put_u64(buffer, reply.attempt);
+    put_u64(buffer, reply.id);
     put_u8(
         buffer,
-        match answer.fate {
+        match reply.fate {
             Fate::Done => 0,
             Fate::Overwritten => 1,
             Fate::NotLeader => 2,
@@ -418,18 +418,18 @@ fn put_answer(buffer: &mut Vec<u8>, answer: &Answer<'_>) -> usize {
             Fate::Early => 7,
         },
     );
-    put_u64(buffer, answer.term.0);
-    put_leader(buffer, answer.leader);
-    put_bytes(buffer, answer.bytes);
+    put_u64(buffer, reply.term.0);
+    put_leader(buffer, reply.leader);
+    put_bytes(buffer, reply.bytes);
     start
 }
 
-fn put_piece(buffer: &mut Vec<u8>, piece: &Fragment<'_>) -> usize {
-    let start = begin(buffer, PIECE);
-    put_u64(buffer, piece.number);
-    put_u64(buffer, piece.from);
-    put_u8(buffer, u8::from(piece.last));
-    put_bytes(buffer, piece.bytes);
+fn put_fragment(buffer: &mut Vec<u8>, fragment: &Fragment<'_>) -> usize {
+    let start = begin(buffer, FRAGMENT);
+    put_u64(buffer, fragment.number);
+    put_u64(buffer, fragment.from);
+    put_u8(buffer, u8::from(fragment.last));
+    put_bytes(buffer, fragment.bytes);
     start
 }
 

@@ -8,7 +8,7 @@ use super::encode::{begin, put_proto};
 use super::{EVENTUAL, Message};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
 use crate::dots::{Actor, Dot};
-use crate::ids::{Epoch, Index, Keyspace, Life, PartitionId};
+use crate::ids::{Boot, Epoch, Index, Keyspace, PartitionId};
 use crate::resp::Proto;
 use crate::ring::Ack;
 use crate::time::WallTime;
@@ -18,7 +18,7 @@ const VERSION: u8 = 1;
 /// A message about one eventual partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Eventual<'a> {
-    /// Its answer is a [`super::Answer`].
+    /// Its reply is a [`super::ForwardReply`].
     Command(Command<'a>),
     /// The writes of a turn, as [`crate::crdt`] encodes them.
     Batch(&'a [u8]),
@@ -28,18 +28,18 @@ pub(crate) enum Eventual<'a> {
         through: u64,
     },
     Summary(Summary<'a>),
-    /// Asks the replica that sent a summary as `source` for the next piece of a comparison.
-    AskPiece {
+    /// Asks the replica that sent a summary as `source` for the next chunk of a comparison.
+    AskChunk {
         comparison: u64,
         source: Actor,
         ask: &'a [u8],
     },
-    PieceOfRange {
+    ChunkOfRange {
         comparison: u64,
-        piece: &'a [u8],
+        chunk: &'a [u8],
     },
-    /// The source cannot send the piece now, or not `ever`.
-    NoPiece {
+    /// The source cannot send the chunk now, or not `ever`.
+    NoChunk {
         comparison: u64,
         ever: bool,
     },
@@ -55,7 +55,7 @@ pub(crate) enum Eventual<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Synced {
     /// The last write of the receiver in a batch, as in its [`Command`].
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) attempt: u64,
     pub(crate) id: u64,
     /// The last dot of that batch.
@@ -65,9 +65,9 @@ pub(crate) struct Synced {
 /// A command for a replica of an eventual partition. See [`super::Forward`] for its numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Command<'a> {
-    /// The life of the receiver. A later one would not know which commands it has taken.
-    pub(crate) receiver: Life,
-    pub(crate) life: Life,
+    /// The boot of the receiver. A later one would not know which commands it has taken.
+    pub(crate) receiver: Boot,
+    pub(crate) boot: Boot,
     pub(crate) attempt: u64,
     pub(crate) place: u64,
     pub(crate) id: u64,
@@ -114,9 +114,9 @@ const COMMAND: u8 = 1;
 const BATCH: u8 = 2;
 const BATCH_REPLY: u8 = 3;
 const SUMMARY: u8 = 4;
-const ASK_PIECE: u8 = 5;
-const PIECE_OF_RANGE: u8 = 6;
-const NO_PIECE: u8 = 7;
+const ASK_CHUNK: u8 = 5;
+const CHUNK_OF_RANGE: u8 = 6;
+const NO_CHUNK: u8 = 7;
 const RECEIPT: u8 = 8;
 const WRITER_LOST: u8 = 9;
 const WRITER_LEFT: u8 = 10;
@@ -129,10 +129,10 @@ impl Eventual<'_> {
             Self::Command(Command { args: bytes, .. })
             | Self::Batch(bytes)
             | Self::Summary(Summary { seen: bytes, .. })
-            | Self::AskPiece { ask: bytes, .. }
-            | Self::PieceOfRange { piece: bytes, .. } => bytes.len(),
+            | Self::AskChunk { ask: bytes, .. }
+            | Self::ChunkOfRange { chunk: bytes, .. } => bytes.len(),
             Self::BatchReply { .. }
-            | Self::NoPiece { .. }
+            | Self::NoChunk { .. }
             | Self::Receipt(_)
             | Self::WriterLost
             | Self::WriterLeft(_)
@@ -159,16 +159,16 @@ pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventu
             buffer.extend([u8::from(head.filled), u8::from(head.leaving)]);
             put_bytes(buffer, seen);
         }
-        Eventual::AskPiece { comparison, source, ask } => {
-            put_numbers(buffer, ASK_PIECE, &[comparison, source.0]);
+        Eventual::AskChunk { comparison, source, ask } => {
+            put_numbers(buffer, ASK_CHUNK, &[comparison, source.0]);
             put_bytes(buffer, ask);
         }
-        Eventual::PieceOfRange { comparison, piece } => {
-            put_numbers(buffer, PIECE_OF_RANGE, &[comparison]);
-            put_bytes(buffer, piece);
+        Eventual::ChunkOfRange { comparison, chunk } => {
+            put_numbers(buffer, CHUNK_OF_RANGE, &[comparison]);
+            put_bytes(buffer, chunk);
         }
-        Eventual::NoPiece { comparison, ever } => {
-            put_numbers(buffer, NO_PIECE, &[comparison]);
+        Eventual::NoChunk { comparison, ever } => {
+            put_numbers(buffer, NO_CHUNK, &[comparison]);
             put_u8(buffer, ever.into());
         }
         Eventual::Receipt(Receipt { epoch, actor, last }) => {
@@ -179,8 +179,8 @@ pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventu
             put_u8(buffer, WRITER_LEFT);
             last.put(buffer);
         }
-        Eventual::Synced(Synced { life, attempt, id, last }) => {
-            put_numbers(buffer, SYNCED, &[life.0, attempt, id]);
+        Eventual::Synced(Synced { boot, attempt, id, last }) => {
+            put_numbers(buffer, SYNCED, &[boot.0, attempt, id]);
             last.put(buffer);
         }
     }
@@ -188,8 +188,8 @@ pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventu
 }
 
 fn put_command(buffer: &mut Vec<u8>, command: &Command<'_>) {
-    let Command { receiver, life, attempt, place, id, until, .. } = *command;
-    put_numbers(buffer, COMMAND, &[receiver.0, life.0, attempt, place, id, until.0]);
+    let Command { receiver, boot, attempt, place, id, until, .. } = *command;
+    put_numbers(buffer, COMMAND, &[receiver.0, boot.0, attempt, place, id, until.0]);
     put_u8(buffer, code_of(command.level));
     put_proto(buffer, command.proto);
     put_u8(buffer, command.keyspace.0);
@@ -216,15 +216,15 @@ pub(super) fn take<'a>(
         BATCH => Eventual::Batch(reader.bytes()?),
         BATCH_REPLY => Eventual::BatchReply { actor: Actor(reader.u64()?), through: reader.u64()? },
         SUMMARY => Eventual::Summary(Summary { head: take_head(reader)?, seen: reader.bytes()? }),
-        ASK_PIECE => Eventual::AskPiece {
+        ASK_CHUNK => Eventual::AskChunk {
             comparison: reader.u64()?,
             source: Actor(reader.u64()?),
             ask: reader.bytes()?,
         },
-        PIECE_OF_RANGE => {
-            Eventual::PieceOfRange { comparison: reader.u64()?, piece: reader.bytes()? }
+        CHUNK_OF_RANGE => {
+            Eventual::ChunkOfRange { comparison: reader.u64()?, chunk: reader.bytes()? }
         }
-        NO_PIECE => Eventual::NoPiece { comparison: reader.u64()?, ever: flag(reader.u8()?)? },
+        NO_CHUNK => Eventual::NoChunk { comparison: reader.u64()?, ever: flag(reader.u8()?)? },
         RECEIPT => Eventual::Receipt(Receipt {
             epoch: Epoch(reader.u64()?),
             actor: Actor(reader.u64()?),
@@ -233,7 +233,7 @@ pub(super) fn take<'a>(
         WRITER_LOST => Eventual::WriterLost,
         WRITER_LEFT => Eventual::WriterLeft(Dot::take(reader)?),
         SYNCED => Eventual::Synced(Synced {
-            life: Life(reader.u64()?),
+            boot: Boot(reader.u64()?),
             attempt: reader.u64()?,
             id: reader.u64()?,
             // The sequence is 0 while no write has changed anything.
@@ -249,8 +249,8 @@ fn take_command<'a>(
     take_args: TakeArgs<'a>,
 ) -> Result<Command<'a>, Malformed> {
     Ok(Command {
-        receiver: Life(reader.u64()?),
-        life: Life(reader.u64()?),
+        receiver: Boot(reader.u64()?),
+        boot: Boot(reader.u64()?),
         attempt: reader.u64()?,
         place: reader.u64()?,
         id: reader.u64()?,

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::decode::flag;
 use super::encode::begin;
-use super::{MEMO, Permit, room};
+use super::{MEMO, Permit, headroom};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
+use crate::headroom::Occupancy;
 use crate::ids::{NodeId, PartitionId};
-use crate::room::Occupancy;
 use crate::time::Instant;
 
 /// What one engine tells another.
@@ -26,7 +26,7 @@ pub(crate) enum Memo<'a> {
     Line(&'a [u8]),
     /// Asks whether the connection with this number is open.
     AskConnection(u64),
-    /// The answer. It also comes unasked if an invalidation finds the connection closed.
+    /// The reply. It also comes unasked if an invalidation finds the connection closed.
     Connection {
         id: u64,
         is_open: bool,
@@ -36,8 +36,8 @@ pub(crate) enum Memo<'a> {
         id: u64,
         keys: &'a [u8],
     },
-    /// The room that another node has reported.
-    Room(NodeId, Occupancy),
+    /// The headroom that another node has reported.
+    Headroom(NodeId, Occupancy),
     /// Asks for [`Memo::Receipt`], behind messages in channels.
     AskReceipt(u64),
     Receipt(u64),
@@ -67,7 +67,7 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
         Memo::AskConnection(id) => (4, 0, id, &[]),
         Memo::Connection { id, is_open } => (5, is_open.into(), id, &[]),
         Memo::Invalidation { id, keys } => (6, 0, id, keys),
-        Memo::Room(node, _) => (7, 0, node.0.into(), &[]),
+        Memo::Headroom(node, _) => (7, 0, node.0.into(), &[]),
         Memo::AskReceipt(round) => (20, 0, round, &[]),
         Memo::Receipt(round) => (21, 0, round, &[]),
         Memo::CatchUp(at) => (22, 0, at.0, &[]),
@@ -84,8 +84,8 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
     put_u8(buffer, small);
     put_u64(buffer, number);
     put_bytes(buffer, bytes);
-    if let Memo::Room(_, report) = memo {
-        room::put(buffer, report);
+    if let Memo::Headroom(_, report) = memo {
+        headroom::put(buffer, report);
     } else if let Memo::Permit(_, permit) = memo {
         permit.put(buffer);
     }
@@ -102,7 +102,7 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
         (5, is_open, id, []) => Memo::Connection { id, is_open: flag(is_open)? },
         (6, 0, id, keys) => Memo::Invalidation { id, keys },
         (7, 0, node, []) => {
-            Memo::Room(NodeId(node.try_into().map_err(|_| Malformed)?), room::take(reader)?)
+            Memo::Headroom(NodeId(node.try_into().map_err(|_| Malformed)?), headroom::take(reader)?)
         }
         (20, 0, round, []) => Memo::AskReceipt(round),
         (21, 0, round, []) => Memo::Receipt(round),

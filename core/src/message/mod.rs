@@ -13,13 +13,13 @@ mod delivery;
 mod encode;
 mod eventual;
 mod everywhere;
+mod fragments;
+mod headroom;
 mod history;
 mod memo;
 mod permit;
-mod pieces;
 mod query;
 mod returning;
-mod room;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -31,40 +31,40 @@ use core::fmt::{self, Write};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bytes::Reader;
-use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
-use crate::peers::{DiskReport, LivesReport};
+use crate::headroom::{Occupancy, Serial};
+use crate::ids::{Boot, ClientId, Epoch, Index, Keyspace, NodeId, PartitionId, Term};
+use crate::peers::{BootsReport, DiskReport};
 use crate::resp::Proto;
 use crate::ring::Ack;
-use crate::room::{Occupancy, Serial};
 use crate::time::{Span, Stamp, WallTime};
 
 pub(crate) use audience::AudienceReport;
 pub(crate) use backup::{
-    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
+    BackupFailure, BackupOutcome, BackupQuestion, BackupReply, BackupStep, PageHead, PageRange,
 };
 pub(crate) use clients::{AboutClients, Exchange, Feedback, RedirectStep};
 pub(crate) use decode::{
-    decode, head_of_command, is_answer, is_too_long, length_of, open_answer, take_entry,
-    take_proto, take_sequence,
+    decode, head_of_command, is_reply, is_too_long, length_of, open_reply, take_entry, take_proto,
+    take_sequence,
 };
 pub(crate) use delivery::Delivery;
 pub(crate) use encode::{
-    begin_append, finish, frame_answer, push_entry, put, put_handoff_of, put_proto, put_sequence,
+    begin_append, finish, frame_reply, push_entry, put, put_handoff_of, put_proto, put_sequence,
     send,
 };
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead, Synced};
 pub(crate) use everywhere::Update;
+pub(crate) use fragments::{LOCAL_FRAGMENT, Lines, Opening, decode_long};
+pub(crate) use headroom::DiskShare;
 pub(crate) use history::HistoryReport;
 pub(crate) use memo::Memo;
 pub(crate) use permit::Permit;
-pub(crate) use pieces::{LOCAL_PIECE, Lines, Opening, decode_long};
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, Rank, UserList};
 pub(crate) use returning::{AskRepairs, EntryId, Repairs};
-pub(crate) use room::DiskShare;
 pub(crate) use transaction::{Order, Report};
 
 /// The largest frame accepted, which is larger than the largest command.
-const MOST: usize = 1 << 30;
+const MAX: usize = 1 << 30;
 const HEADER: usize = 12;
 
 /// No frame begins with these bytes. [`crate::Turn::receive`] stops before them, so that drivers
@@ -81,7 +81,7 @@ fn check(body: &[u8]) -> u32 {
 pub(crate) enum Message<'a> {
     Heartbeat(Heartbeat<'a>),
     /// The limits of the sender's node, and what it uses. Release 0.7.0 may omit the serial.
-    Room(Occupancy, Option<Serial>),
+    Headroom(Occupancy, Option<Serial>),
     /// From a follower that is out of disk.
     DiskShare(DiskShare),
     /// From a leader: its partition cannot commit without a node that is out of disk.
@@ -115,7 +115,7 @@ pub(crate) enum Message<'a> {
     RingChanges(&'a [u8]),
     /// All partitions the sender leads and the receiver holds, as (partition u32, term u64) pairs.
     Leads {
-        life: Life,
+        boot: Boot,
         pairs: &'a [u8],
     },
     /// The same pairs for those that the receiver does not hold.
@@ -156,8 +156,8 @@ pub(crate) enum Message<'a> {
     Query(Query<'a>),
     QueryReply(QueryReply<'a>),
     Forward(Forward<'a>),
-    Answer(Answer<'a>),
-    Piece(Fragment<'a>),
+    ForwardReply(ForwardReply<'a>),
+    Fragment(Fragment<'a>),
     Eventual(PartitionId, Eventual<'a>),
     Handoff(Handoff<'a>),
     Handback(Handback<'a>),
@@ -190,14 +190,14 @@ pub(crate) enum Message<'a> {
     },
 }
 
-/// A sign of life from one engine to the same engine of another node.
+/// A sign of boot from one engine to the same engine of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Heartbeat<'a> {
-    pub(crate) life: Life,
-    /// The latest life of the receiver that the sender has heard.
-    pub(crate) knows: Life,
+    pub(crate) boot: Boot,
+    /// The latest boot of the receiver that the sender has heard.
+    pub(crate) knows: Boot,
     /// From the level of release 0.7 on.
-    pub(crate) lives: Option<LivesReport>,
+    pub(crate) boots: Option<BootsReport>,
     /// Its disk has not answered for too long.
     pub(crate) stalled: bool,
     /// Release 0.7.0 omits it before the founding.
@@ -230,14 +230,14 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) unlinked: &'a [u8],
 }
 
-/// A frame for one life of a node. Most are on their way through a third node.
+/// A frame for one boot of a node. Most are on their way through a third node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Relay<'a> {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    /// The life of the receiver that the frame is for. A direct connection would have ended with
+    /// The boot of the receiver that the frame is for. A direct connection would have ended with
     /// it.
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) frame: &'a [u8],
 }
 
@@ -252,13 +252,13 @@ pub(crate) struct AppendEntries<'a> {
     /// it. This needs the level of release 0.8.
     pub(crate) origin: Option<Stamp>,
     pub(crate) commit: Index,
-    /// Echoed in the answer. It shows that the follower still accepted the leader after this round
+    /// Echoed in the reply. It shows that the follower still accepted the leader after this round
     /// began.
     pub(crate) round: u64,
     /// Whether to answer even without new entries.
     pub(crate) reply: bool,
     /// For a damaged replica: it is repaired once it holds all entries up to here. 0: it has to
-    /// wait. Any other index travels in a [`Relay`], which names the life that it is for.
+    /// wait. Any other index travels in a [`Relay`], which names the boot that it is for.
     pub(crate) heal: Index,
     /// How long ago the leader appended its last entry.
     pub(crate) age: Span,
@@ -271,8 +271,8 @@ pub(crate) struct AppendEntries<'a> {
 pub(crate) struct AppendReply {
     pub(crate) partition: PartitionId,
     pub(crate) term: Term,
-    /// The life of the sender. Replies from an earlier life may count entries that were lost since.
-    pub(crate) life: Life,
+    /// The boot of the sender. Replies from an earlier boot may count entries that were lost since.
+    pub(crate) boot: Boot,
     pub(crate) matched: Index,
     /// Its commit index.
     pub(crate) commit: Index,
@@ -286,7 +286,7 @@ pub(crate) struct AppendReply {
 pub(crate) struct AppendRefused {
     pub(crate) partition: PartitionId,
     pub(crate) term: Term,
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     /// The `previous` in the append.
     pub(crate) refused: Index,
     /// The last entry it might have in common with the leader.
@@ -312,7 +312,7 @@ pub(crate) struct RequestVote {
     pub(crate) pair: bool,
 }
 
-/// The answer to a [`RequestVote`].
+/// The reply to a [`RequestVote`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestVoteReply {
     pub(crate) partition: PartitionId,
@@ -323,7 +323,7 @@ pub(crate) struct RequestVoteReply {
     pub(crate) damaged: bool,
 }
 
-/// A piece of a snapshot, from a leader. Piece 0 is the header, which the partition makes.
+/// A fragment of a snapshot, from a leader. Fragment 0 is the header, which the partition makes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InstallSnapshot<'a> {
     pub(crate) partition: PartitionId,
@@ -340,7 +340,7 @@ pub(crate) struct InstallSnapshot<'a> {
     pub(crate) bytes: &'a [u8],
 }
 
-/// From a follower: the number of the piece that it waits for.
+/// From a follower: the number of the fragment that it waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InstallSnapshotReply {
     pub(crate) partition: PartitionId,
@@ -351,7 +351,7 @@ pub(crate) struct InstallSnapshotReply {
     pub(crate) refused: bool,
 }
 
-/// A fragment of a long frame. Scenarios and traces know its message as `Piece`.
+/// A fragment of a long frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fragment<'a> {
     /// The number of the frame among the sender's long ones.
@@ -369,8 +369,8 @@ pub(crate) struct Forward<'a> {
     pub(crate) partition: PartitionId,
     /// The leader takes the command only in this term.
     pub(crate) term: Term,
-    /// The life of the sender and the number of its attempt. Larger ones are newer.
-    pub(crate) life: Life,
+    /// The boot of the sender and the number of its attempt. Larger ones are newer.
+    pub(crate) boot: Boot,
     pub(crate) attempt: u64,
     /// The number of earlier commands in the attempt.
     pub(crate) place: u64,
@@ -414,7 +414,7 @@ impl Manner {
 /// The permanent name of a forwarded write. A second write of the same name has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sequence {
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     /// The number of the write among those that the node forwards to the partition.
     pub(crate) number: u64,
     /// Every write up to this one is answered, or will never be applied.
@@ -430,7 +430,7 @@ pub(crate) enum Fate {
     /// replica: it has applied the write, and too few peers have reported it.
     Overwritten,
     /// The attempt ends before this command: the node does not lead in that term, or has no filled
-    /// eventual replica. The answer names the leader if it is known.
+    /// eventual replica. The reply names the leader if it is known.
     NotLeader,
     /// The attempt ends before this command: the leader is busy. It adds a byte if the cause is a
     /// large write that advances.
@@ -442,21 +442,21 @@ pub(crate) enum Fate {
     Early,
     /// The command takes long, and the leader is still at it.
     Running,
-    /// The command was not applied, because a later life of its sender has written here. The bytes
-    /// are that life.
+    /// The command was not applied, because a later boot of its sender has written here. The bytes
+    /// are that boot.
     Outlived,
 }
 
-/// The answer to a [`Forward`].
+/// The reply to a [`Forward`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Answer<'a> {
+pub(crate) struct ForwardReply<'a> {
     pub(crate) partition: PartitionId,
     /// As in the command.
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) attempt: u64,
     pub(crate) id: u64,
     pub(crate) fate: Fate,
-    /// The sender's term, and the leader of that term if known. See also [`Answer::lookups`].
+    /// The sender's term, and the leader of that term if known. See also [`ForwardReply::lookups`].
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) bytes: &'a [u8],
@@ -466,13 +466,13 @@ pub(crate) struct Answer<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommandName {
     pub(crate) partition: PartitionId,
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) id: u64,
 }
 
-impl Answer<'_> {
+impl ForwardReply<'_> {
     pub(crate) fn command(&self) -> CommandName {
-        CommandName { partition: self.partition, life: self.life, id: self.id }
+        CommandName { partition: self.partition, boot: self.boot, id: self.id }
     }
 
     /// The entry that [`Fate::Early`] names. Malformed bytes name one that no log has.
@@ -503,12 +503,12 @@ pub(crate) struct Handoff<'a> {
     pub(crate) args: &'a [u8],
 }
 
-/// The answers that a client accepts instead of the leader's.
+/// The replies that a client accepts instead of the leader's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Agreed {
     /// It accepts a redirection to the leader.
     pub(crate) moves: bool,
-    /// It accepts an answer from the replica here, if that is fresh enough.
+    /// It accepts a reply from the replica here, if that is fresh enough.
     pub(crate) stale: bool,
     pub(crate) manner: Manner,
     /// The keyspace is eventual, so any replica may answer. A write waits for this level.
@@ -517,7 +517,7 @@ pub(crate) struct Agreed {
     pub(crate) all_nodes: bool,
 }
 
-/// The answer to [`Message::AskSubscribers`].
+/// The reply to [`Message::AskSubscribers`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SubscriberList<'a> {
     pub(crate) partition: PartitionId,
@@ -561,14 +561,14 @@ pub(crate) struct EventPlace {
     pub(crate) place: u32,
 }
 
-/// The answer to a [`Handoff`].
+/// The reply to a [`Handoff`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Handback<'a> {
     pub(crate) ticket: Ticket,
     pub(crate) bytes: &'a [u8],
 }
 
-/// Names one command of one client, and so its place in the order of answers.
+/// Names one command of one client, and so its place in the order of replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ticket {
     pub(crate) client: ClientId,
@@ -594,7 +594,7 @@ const TIMEOUT_NOW: u8 = 11;
 const RESIGNED: u8 = 12;
 const DIGEST: u8 = 13;
 const FORWARD: u8 = 14;
-const ANSWER: u8 = 15;
+const FORWARD_REPLY: u8 = 15;
 const HANDOFF: u8 = 16;
 const HANDBACK: u8 = 17;
 const BLANK: u8 = 18;
@@ -602,7 +602,7 @@ const ASK_USERS: u8 = 19;
 const QUERY: u8 = 20;
 const LED: u8 = 21;
 const RELAY: u8 = 22;
-const PIECE: u8 = 23;
+const FRAGMENT: u8 = 23;
 const QUERY_REPLY: u8 = 24;
 const ASK_SUBSCRIBERS: u8 = 25;
 const SUBSCRIBERS: u8 = 26;
@@ -614,14 +614,14 @@ const RING: u8 = 30;
 const RING_CHANGES: u8 = 31;
 const EVENTUAL: u8 = 32;
 const STORED_USERS: u8 = 33;
-const ROOM: u8 = 34;
+const HEADROOM: u8 = 34;
 const MEMO: u8 = 35;
 const PAUSE_REPLIES: u8 = 36;
 const WITHDRAWN: u8 = 37;
 const ACCESSES: u8 = 44;
 const DEPARTED: u8 = 38;
 const CROWDED: u8 = 39;
-const NUMBERED_ROOM: u8 = 40;
+const NUMBERED_HEADROOM: u8 = 40;
 const AUDIENCE: u8 = 41;
 const ASK_AUDIENCE: u8 = 42;
 const LEADING: u8 = 43;

@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use super::decode::{flag, take_leader, take_ticket};
 use super::encode::{put_leader, put_ticket};
 use super::{
-    BackupAnswer, BackupQuestion, Order, QUERY, QUERY_REPLY, Report, Ticket, encode::begin,
+    BackupQuestion, BackupReply, Order, QUERY, QUERY_REPLY, Report, Ticket, encode::begin,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
 use crate::dots::Dot;
-use crate::ids::{EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, EngineId, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::rope::Payload;
 use crate::time::{Instant, Span};
 
@@ -22,19 +22,19 @@ pub(crate) struct Query<'a> {
     pub(crate) partition: PartitionId,
     /// The engine that asks, on the node that sent the query.
     pub(crate) engine: EngineId,
-    /// The life of the sender. An answer to an earlier life says nothing about this one.
-    pub(crate) life: Life,
+    /// The boot of the sender. A reply to an earlier boot says nothing about this one.
+    pub(crate) boot: Boot,
     pub(crate) question: Question<'a>,
 }
 
 impl Query<'_> {
-    /// The answer to this query.
+    /// The reply to this query.
     pub(crate) fn reply<'a>(&self, finding: Finding<'a>) -> QueryReply<'a> {
-        QueryReply { partition: self.partition, engine: self.engine, life: self.life, finding }
+        QueryReply { partition: self.partition, engine: self.engine, boot: self.boot, finding }
     }
 }
 
-/// The question in a query. The answer repeats the part that identifies it.
+/// The question in a query. The reply repeats the part that identifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Question<'a> {
     /// `ReadIndex`: the last entry that has changed a key.
@@ -55,7 +55,7 @@ pub(crate) enum Question<'a> {
         wanted: i64,
         hold: Span,
     },
-    /// Whether a key of a command that waits has an element. The answer comes once there is one.
+    /// Whether a key of a command that waits has an element. The reply comes once there is one.
     Elements {
         /// Names the series of questions. A new series replaces all earlier questions.
         series: u64,
@@ -77,7 +77,7 @@ pub(crate) enum Question<'a> {
         /// The number of questions in this series so far.
         sent: u64,
     },
-    /// The keys that have changed, for tracking clients. The answer waits a while for a change.
+    /// The keys that have changed, for tracking clients. The reply waits a while for a change.
     Changes {
         /// When the question was asked, by the clock of the sender.
         asked: Instant,
@@ -85,7 +85,7 @@ pub(crate) enum Question<'a> {
         after: Option<u64>,
         /// Whether its node wants to know the versions of its writes.
         wants_authors: bool,
-        /// Whether a PING waits for the answer, so that it must cover all acknowledged transactions
+        /// Whether a PING waits for the reply, so that it must cover all acknowledged transactions
         /// and wait for no change. This needs the level of release 0.8.
         is_urgent: bool,
     },
@@ -101,7 +101,7 @@ pub(crate) enum Question<'a> {
 }
 
 impl Question<'_> {
-    /// Stands for all voters, the leader included, in [`Question::Replicas`] and its answer.
+    /// Stands for all voters, the leader included, in [`Question::Replicas`] and its reply.
     pub(crate) const ALL_VOTERS: i64 = i64::MAX;
 
     /// The part of the ticket with which WAITAOF asks for [`Question::Replicas`].
@@ -147,18 +147,18 @@ impl Rank {
     }
 }
 
-/// The answer to a [`Query`].
+/// The reply to a [`Query`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QueryReply<'a> {
     pub(crate) partition: PartitionId,
     /// The engine that has asked, on the receiving node.
     pub(crate) engine: EngineId,
     /// As in the query.
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) finding: Finding<'a>,
 }
 
-/// The content of the answer.
+/// The content of the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finding<'a> {
     /// The sender does not lead. Names the leader in its term, if known.
@@ -174,7 +174,7 @@ pub(crate) enum Finding<'a> {
     /// The command of a [`Question::Elements`] has joined the queues of its keys.
     Queued { number: u64, rank: Rank },
     /// Answers [`Question::Received`], with the questions received and answered in this series.
-    Received { series: u64, sent: u64, received: u64, answered: u64 },
+    Received { series: u64, sent: u64, received: u64, replied: u64 },
     /// Answers [`Question::Changes`].
     Changes(ChangedKeys<'a>),
     /// The version of a write that the node has forwarded, if it `wants_authors`.
@@ -188,7 +188,7 @@ pub(crate) enum Finding<'a> {
     /// Answers [`Question::Holds`]. A replica that lacks a dot stays silent.
     Holds { node: NodeId, last: Dot },
     /// Answers [`Question::Backup`].
-    Backup(BackupAnswer<'a>),
+    Backup(BackupReply<'a>),
     /// Answers [`Question::Transaction`].
     Transaction(Report<'a>),
 }
@@ -256,7 +256,7 @@ pub(super) fn put_query(buffer: &mut Vec<u8>, query: &Query<'_>) -> usize {
     let start = begin(buffer, QUERY);
     put_u32(buffer, query.partition.0);
     put_u8(buffer, query.engine.0);
-    put_u64(buffer, query.life.0);
+    put_u64(buffer, query.boot.0);
     put_question(buffer, &query.question);
     start
 }
@@ -264,8 +264,8 @@ pub(super) fn put_query(buffer: &mut Vec<u8>, query: &Query<'_>) -> usize {
 pub(super) fn take_query<'a>(reader: &mut Reader<'a>) -> Result<Query<'a>, Malformed> {
     let partition = PartitionId(reader.u32()?);
     let engine = EngineId(reader.u8()?);
-    let life = Life(reader.u64()?);
-    Ok(Query { partition, engine, life, question: take_question(reader)? })
+    let boot = Boot(reader.u64()?);
+    Ok(Query { partition, engine, boot, question: take_question(reader)? })
 }
 
 fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
@@ -357,7 +357,7 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
     let start = begin(buffer, QUERY_REPLY);
     put_u32(buffer, reply.partition.0);
     put_u8(buffer, reply.engine.0);
-    put_u64(buffer, reply.life.0);
+    put_u64(buffer, reply.boot.0);
     put_finding(buffer, &reply.finding);
     start
 }
@@ -388,8 +388,8 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_numbers(buffer, 14, &[number]);
             rank.put(buffer);
         }
-        Finding::Received { series, sent, received, answered } => {
-            put_numbers(buffer, 5, &[series, sent, received, answered]);
+        Finding::Received { series, sent, received, replied } => {
+            put_numbers(buffer, 5, &[series, sent, received, replied]);
         }
         Finding::Changes(ChangedKeys { asked, after, term, last, keys, is_flush }) => {
             put_u8(buffer, 6);
@@ -417,9 +417,9 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_numbers(buffer, 15, &[last.actor.0, last.sequence]);
             put_u32(buffer, node.0);
         }
-        Finding::Backup(answer) => {
+        Finding::Backup(reply) => {
             put_u8(buffer, 9);
-            answer.put(buffer);
+            reply.put(buffer);
         }
         Finding::Transaction(report) => {
             put_u8(buffer, 11);
@@ -451,8 +451,8 @@ fn put_users(buffer: &mut Vec<u8>, list: UserList<'_>) {
 pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply<'a>, Malformed> {
     let partition = PartitionId(reader.u32()?);
     let engine = EngineId(reader.u8()?);
-    let life = Life(reader.u64()?);
-    Ok(QueryReply { partition, engine, life, finding: take_finding(reader)? })
+    let boot = Boot(reader.u64()?);
+    Ok(QueryReply { partition, engine, boot, finding: take_finding(reader)? })
 }
 
 fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
@@ -482,7 +482,7 @@ fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
             series: reader.u64()?,
             sent: reader.u64()?,
             received: reader.u64()?,
-            answered: reader.u64()?,
+            replied: reader.u64()?,
         },
         6 => {
             let (asked, after) = take_place(reader)?;
@@ -505,7 +505,7 @@ fn take_finding<'a>(reader: &mut Reader<'a>) -> Result<Finding<'a>, Malformed> {
             term: Term(reader.u64()?),
             version: reader.u64()?,
         },
-        9 => Finding::Backup(BackupAnswer::take(reader)?),
+        9 => Finding::Backup(BackupReply::take(reader)?),
         11 => Finding::Transaction(Report::take(reader)?),
         12 => Finding::Early {
             term: Term(reader.u64()?),

@@ -10,7 +10,7 @@ use super::decode::flag;
 use super::encode::begin;
 use super::{ASK_REPAIRS, REPAIRS};
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
-use crate::ids::{Index, Life, PartitionId, Term};
+use crate::ids::{Boot, Index, PartitionId, Term};
 
 /// Names an entry. Of two logs, the one with the greater last entry is the newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,9 +23,9 @@ pub(crate) struct EntryId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AskRepairs {
     pub(crate) partition: PartitionId,
-    pub(crate) life: Life,
-    /// The last life on the disk before it returned.
-    pub(crate) previous: Life,
+    pub(crate) boot: Boot,
+    /// The last boot on the disk before it returned.
+    pub(crate) previous: Boot,
 }
 
 /// The reply of an intact voter.
@@ -60,7 +60,7 @@ impl AskRepairs {
     fn put_as(self, kind: u8, buffer: &mut Vec<u8>) -> usize {
         let start = begin(buffer, kind);
         put_u32(buffer, self.partition.0);
-        put_u64(buffer, self.life.0);
+        put_u64(buffer, self.boot.0);
         put_u64(buffer, self.previous.0);
         start
     }
@@ -68,8 +68,8 @@ impl AskRepairs {
     pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         Ok(Self {
             partition: PartitionId(reader.u32()?),
-            life: Life(reader.u64()?),
-            previous: Life(reader.u64()?),
+            boot: Boot(reader.u64()?),
+            previous: Boot(reader.u64()?),
         })
     }
 }

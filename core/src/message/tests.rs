@@ -5,22 +5,22 @@ use alloc::vec::Vec;
 use super::encode::put;
 use super::{AboutClients, AskRepairs, EntryId, Exchange, Feedback, RedirectStep, Repairs};
 use super::{
-    Agreed, Answer, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys,
-    DiskShare, EventPlace, Fate, Finding, Forward, Fragment, Handback, Handoff, Heartbeat,
+    Agreed, AppendEntries, AppendRefused, AppendReply, AudienceReport, ChangedKeys, DiskShare,
+    EventPlace, Fate, Finding, Forward, ForwardReply, Fragment, Handback, Handoff, Heartbeat,
     InstallSnapshot, InstallSnapshotReply, Lines, Memo, Message, Permit, Published, Query,
     QueryReply, Question, Relay, RequestVote, RequestVoteReply, Sequence, SubscriberList, Ticket,
     UserList, decode,
 };
 use super::{
-    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead, PageRange,
+    BackupFailure, BackupOutcome, BackupQuestion, BackupReply, BackupStep, PageHead, PageRange,
 };
 use crate::budget::allowance::{Class, PermitId, Request, Response};
 use crate::bytes::Malformed;
 use crate::dots::Dot;
-use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::headroom::{Occupancy, Policy, Serial, Usage};
+use crate::ids::{Boot, ClientId, EngineId, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::Manner;
 use crate::resp::Proto;
-use crate::room::{Occupancy, Policy, Serial, Usage};
 use crate::time::{Instant, Span, WallTime};
 
 const DOT: Dot = Dot { actor: crate::ids::Actor(6), sequence: 7 };
@@ -49,14 +49,14 @@ fn messages_between_engines_come_back() {
     check(&Message::RingChanges(b"changes"));
     check(&Message::Heartbeat(Heartbeat {
         epoch: crate::ids::Epoch(5),
-        life: Life(1),
-        knows: Life(4),
-        lives: Some(crate::peers::LivesReport {
+        boot: Boot(1),
+        knows: Boot(4),
+        boots: Some(crate::peers::BootsReport {
             is_substitute: true,
             is_latest_trusted: false,
-            before: Life(3),
-            follows: Life(4),
-            trusted_before: Life(2),
+            before: Boot(3),
+            follows: Boot(4),
+            trusted_before: Boot(2),
         }),
         stalled: true,
         disk: Some(crate::peers::DiskReport {
@@ -80,7 +80,7 @@ fn messages_between_engines_come_back() {
     check(&Message::Relay(Relay {
         from: NodeId(1),
         to: NodeId(3),
-        life: Life(7),
+        boot: Boot(7),
         frame: b"frame",
     }));
     check(&Message::AskLeads);
@@ -99,11 +99,11 @@ fn messages_between_engines_come_back() {
             check(&Message::Memo(Memo::Permit(NodeId(2), Permit::Response { id, response })));
         }
     }
-    check(&Message::Leads { life: Life(1), pairs: b"123456789012" });
+    check(&Message::Leads { boot: Boot(1), pairs: b"123456789012" });
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });
     check(&Message::Resigned { partition: PARTITION, term: TERM });
     check(&Message::Blank { partition: PARTITION, ask: true });
-    let question = AskRepairs { partition: PARTITION, life: Life(9), previous: Life(7) };
+    let question = AskRepairs { partition: PARTITION, boot: Boot(9), previous: Boot(7) };
     check(&Message::AskRepairs(question));
     check(&Message::History(super::HistoryReport {
         partition: PARTITION,
@@ -133,7 +133,7 @@ fn messages_of_eventual_partitions_come_back() {
     use crate::message::{Command, Eventual, Receipt, Summary, SummaryHead};
     let actor = Actor(7);
     let last = Index(8);
-    let life = Life(9);
+    let boot = Boot(9);
     let level = crate::ring::Ack::All;
     let head =
         SummaryHead { actor, last, digest: 1, wall: WallTime(2), filled: true, leaving: false };
@@ -141,8 +141,8 @@ fn messages_of_eventual_partitions_come_back() {
     let keyspace = Keyspace(15);
     let args = b"args".as_slice();
     let command = Command {
-        receiver: Life(1),
-        life,
+        receiver: Boot(1),
+        boot,
         attempt: 2,
         place: 3,
         id: 4,
@@ -157,13 +157,13 @@ fn messages_of_eventual_partitions_come_back() {
         Eventual::Batch(b"batch"),
         Eventual::BatchReply { actor, through: 5 },
         Eventual::Summary(Summary { head, seen: b"seen" }),
-        Eventual::AskPiece { comparison: 1, source: actor, ask: b"ask" },
-        Eventual::PieceOfRange { comparison: 1, piece: b"piece" },
-        Eventual::NoPiece { comparison: 1, ever: true },
+        Eventual::AskChunk { comparison: 1, source: actor, ask: b"ask" },
+        Eventual::ChunkOfRange { comparison: 1, chunk: b"piece" },
+        Eventual::NoChunk { comparison: 1, ever: true },
         Eventual::Receipt(Receipt { epoch: crate::ids::Epoch(3), actor, last }),
         Eventual::WriterLost,
         Eventual::WriterLeft(DOT),
-        Eventual::Synced(super::Synced { life: Life(1), attempt: 2, id: 3, last: DOT }),
+        Eventual::Synced(super::Synced { boot: Boot(1), attempt: 2, id: 3, last: DOT }),
     ] {
         check(&Message::Eventual(PARTITION, message));
         let mut frame = Vec::new();
@@ -177,13 +177,13 @@ fn messages_of_eventual_partitions_come_back() {
 
 #[test]
 fn messages_about_clients_come_back() {
-    let exchange = Exchange { life: Life(2), serial: 3 };
+    let exchange = Exchange { boot: Boot(2), serial: 3 };
     let at = Instant(5);
     check(&Message::Clients(AboutClients::Command { exchange, args: b"abc" }));
     for (term, users) in [(None, None), (Some(Term(3)), Some(&b"rules"[..]))] {
         check(&Message::Everywhere(super::Update {
             asks: exchange,
-            answers: <_>::default(),
+            replies: <_>::default(),
             keeper: PartitionId(4),
             users: UserList { as_of: Index(9), term, digest: 7, confirmed: false, users },
             values: b"values",
@@ -214,7 +214,7 @@ fn messages_about_clients_come_back() {
 #[test]
 fn messages_about_channels_come_back() {
     check(&Message::AskAudience);
-    check(&Message::Audience(AudienceReport { life: Life(2), after: 3, number: 4, update: b"u" }));
+    check(&Message::Audience(AudienceReport { boot: Boot(2), after: 3, number: 4, update: b"u" }));
     check(&Message::AskSubscribers { partition: PARTITION, term: TERM });
     check(&Message::Subscribers(SubscriberList {
         partition: PARTITION,
@@ -232,8 +232,8 @@ fn messages_about_channels_come_back() {
         message: b"",
     }));
     check(&Message::MessagesLost);
-    check(&Message::Delivery(super::Delivery::AskReceipt { life: Life(2), number: 4 }));
-    check(&Message::Delivery(super::Delivery::Delivered { life: Life(2), number: 4 }));
+    check(&Message::Delivery(super::Delivery::AskReceipt { boot: Boot(2), number: 4 }));
+    check(&Message::Delivery(super::Delivery::Delivered { boot: Boot(2), number: 4 }));
     check(&Message::Delivery(super::Delivery::Skipped(NodeId(3))));
 }
 
@@ -271,7 +271,7 @@ fn memos_and_the_messages_of_tracking_are_decoded() {
 }
 
 #[test]
-fn queries_and_their_answers_come_back() {
+fn queries_and_their_replies_come_back() {
     let asked = Instant(77);
     let users = |known| Question::Users { known };
     let replicas = Question::Replicas { ticket: TICKET, wanted: -3, hold: Span(9) };
@@ -298,7 +298,7 @@ fn queries_and_their_answers_come_back() {
         check(&Message::Query(Query {
             partition: PARTITION,
             engine: EngineId(2),
-            life: Life(9),
+            boot: Boot(9),
             question,
         }));
         let term = TERM;
@@ -318,7 +318,7 @@ fn queries_and_their_answers_come_back() {
     let head = PageHead { number: 5, now: WallTime(6), skew: -7, is_cut: true, is_last: false };
     let failed = BackupOutcome::Failed(BackupFailure::Busy);
     for outcome in [BackupOutcome::Held(8), BackupOutcome::Page(head, b"keys"), failed] {
-        check_reply(Finding::Backup(BackupAnswer { backup, node, shadow, outcome }));
+        check_reply(Finding::Backup(BackupReply { backup, node, shadow, outcome }));
     }
     check_reply(Finding::Replicas { ticket: TICKET, reached: 2 });
     let term = Term(3);
@@ -333,7 +333,7 @@ fn queries_and_their_answers_come_back() {
     check_reply(Finding::Holds { node: NodeId(2), last: DOT });
     check_reply(Finding::Queued { number, rank });
     check_reply(Finding::Elements { series, place, number });
-    check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });
+    check_reply(Finding::Received { series, sent: 7, received: 6, replied: 5 });
     for users in [None, Some(b"".as_slice()), Some(b"names and rules")] {
         let as_of = Index(8);
         let digest = 1 << 100;
@@ -347,8 +347,8 @@ fn queries_and_their_answers_come_back() {
 fn check_reply(finding: Finding<'_>) {
     let partition = PARTITION;
     let engine = EngineId(1);
-    let life = Life(3);
-    check(&Message::QueryReply(QueryReply { partition, engine, life, finding }));
+    let boot = Boot(3);
+    check(&Message::QueryReply(QueryReply { partition, engine, boot, finding }));
 }
 
 #[test]
@@ -369,7 +369,7 @@ fn messages_about_the_log_come_back() {
     check(&Message::AppendReply(AppendReply {
         partition: PARTITION,
         term: TERM,
-        life: Life(5),
+        boot: Boot(5),
         matched: Index(6),
         commit: Index(4),
         round: 8,
@@ -378,7 +378,7 @@ fn messages_about_the_log_come_back() {
     check(&Message::AppendRefused(AppendRefused {
         partition: PARTITION,
         term: TERM,
-        life: Life(5),
+        boot: Boot(5),
         refused: Index(9),
         last: Index(6),
         damaged: true,
@@ -407,7 +407,7 @@ fn messages_about_elections_come_back() {
 }
 
 #[test]
-fn pieces_of_a_snapshot_come_back() {
+fn fragments_of_a_snapshot_come_back() {
     check(&Message::InstallSnapshot(InstallSnapshot {
         partition: PARTITION,
         term: TERM,
@@ -429,15 +429,15 @@ fn pieces_of_a_snapshot_come_back() {
 }
 
 #[test]
-fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
-    check(&Message::Piece(Fragment { number: 3, from: 9, last: true, bytes: b"piece" }));
+fn a_long_message_comes_back_in_fragments_unless_one_is_lost() {
+    check(&Message::Fragment(Fragment { number: 3, from: 9, last: true, bytes: b"piece" }));
     let mut here = Lines::default();
     let mut there = Lines::default();
     let a = NodeId(1);
     let b = NodeId(2);
     let messages = [b"first".repeat(30), b"second".repeat(30), b"third".repeat(30)];
     for told in &messages {
-        here.push(b, &Message::Leads { life: Life(1), pairs: told });
+        here.push(b, &Message::Leads { boot: Boot(1), pairs: told });
     }
     let mut arrived = Vec::new();
     let mut turns = 0;
@@ -448,14 +448,15 @@ fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
         let lost = turns == 12;
         sends.drain(|_, buffer| {
             let mut rest = &buffer[..];
-            let mut pieces = Vec::new();
-            while let Some((Message::Piece(piece), length)) = decode(rest).expect("well formed") {
-                pieces.push(piece);
+            let mut fragments = Vec::new();
+            while let Some((Message::Fragment(chunk), length)) = decode(rest).expect("well formed")
+            {
+                fragments.push(chunk);
                 rest = &rest[length..];
             }
             // They overtake each other.
-            for piece in pieces.iter().rev().filter(|_| !lost) {
-                arrived.extend(there.arrive(a, piece, <_>::default()));
+            for chunk in fragments.iter().rev().filter(|_| !lost) {
+                arrived.extend(there.arrive(a, chunk, <_>::default()));
             }
         });
         assert!(here.unsent(b) < 600, "it counts what is left");
@@ -469,13 +470,13 @@ fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
 }
 
 #[test]
-fn commands_and_their_answers_come_back() {
-    for write in [None, Some(Sequence { life: Life(2), number: 5, settled: 4 })] {
+fn commands_and_their_replies_come_back() {
+    for write in [None, Some(Sequence { boot: Boot(2), number: 5, settled: 4 })] {
         check(&Message::Forward(Forward {
             manner: Manner::Local,
             partition: PARTITION,
             term: TERM,
-            life: Life(2),
+            boot: Boot(2),
             attempt: 8,
             place: 6,
             id: 77,
@@ -495,9 +496,9 @@ fn commands_and_their_answers_come_back() {
         (Fate::Running, None),
         (Fate::Early, None),
     ] {
-        check(&Message::Answer(Answer {
+        check(&Message::ForwardReply(ForwardReply {
             partition: PARTITION,
-            life: Life(2),
+            boot: Boot(2),
             attempt: 8,
             id: 77,
             fate,
@@ -530,10 +531,10 @@ fn commands_and_their_answers_come_back() {
 fn a_report_of_room_comes_back_as_it_was() {
     let used =
         Usage { memory: 1, data: 2, largest: 3, evictable: 4, pending: 5, snapshots: 6, log: 7 };
-    let room = Occupancy { memory: u64::MAX, policy: Policy::AllKeysLfu, disk: 8, used };
-    check(&Message::Room(room, None));
-    check(&Message::Room(room, Some(Serial { life: Life(9), number: 10 })));
-    check(&Message::Memo(Memo::Room(NodeId(3), room)));
+    let headroom = Occupancy { memory: u64::MAX, policy: Policy::AllKeysLfu, disk: 8, used };
+    check(&Message::Headroom(headroom, None));
+    check(&Message::Headroom(headroom, Some(Serial { boot: Boot(9), number: 10 })));
+    check(&Message::Memo(Memo::Headroom(NodeId(3), headroom)));
     let share = DiskShare { partition: PARTITION, commit: Index(1), data: 2, free: 3 };
     check(&Message::DiskShare(share));
     check(&Message::NeedsDisks(PARTITION));

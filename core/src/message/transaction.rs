@@ -1,4 +1,4 @@
-//! The queries of transactions across partitions, and their answers.
+//! The queries of transactions across partitions, and their replies.
 //!
 //! Both have the format `kind u8 | batch | number u32 | bytes | bytes`, with zeros and empty
 //! strings for the fields that a kind lacks.
@@ -15,8 +15,8 @@ use crate::time::WallTime;
 pub(crate) enum Order<'a> {
     /// Run these calls in the draft. The round with number 0 first takes the locks.
     Round { batch: BatchId, number: u32, locks: &'a [u8], calls: Payload<'a> },
-    /// Apply the piece, and unlock. An empty piece is all that an abort needs.
-    Finish { batch: BatchId, piece: Payload<'a> },
+    /// Apply the write set, and unlock. An empty write set is all that an abort needs.
+    Finish { batch: BatchId, write_set: Payload<'a> },
     /// Say whether you can take locks.
     Probe,
     /// To the coordinator: a participant waits for [`Order::Finish`].
@@ -38,7 +38,7 @@ pub(crate) enum Report<'a> {
     Failed { batch: BatchId, error: &'a str },
     /// It cannot lock, or lacks the earlier rounds. `last` is the last batch that it knows.
     Refused { batch: BatchId, last: BatchId },
-    /// Answers a probe. It needs no piece up to the batch `finished`.
+    /// Answers a probe. It needs no write set up to the batch `finished`.
     Ready { finished: BatchId },
     /// To its own engine, which sends [`Order::Remind`].
     Overdue { batch: BatchId },
@@ -67,7 +67,7 @@ impl<'a> Order<'a> {
     fn fields(self) -> Fields<'a> {
         match self {
             Self::Round { batch, number, locks, calls } => (0, batch, number, locks, calls),
-            Self::Finish { batch, piece } => (1, batch, 0, &[], piece),
+            Self::Finish { batch, write_set } => (1, batch, 0, &[], write_set),
             Self::Probe => (2, BatchId::default(), 0, &[], Payload::EMPTY),
             Self::Remind { batch, participant } => (3, batch, participant.0, &[], Payload::EMPTY),
             Self::Continue { batch } => (4, batch, 0, &[], Payload::EMPTY),
@@ -83,7 +83,9 @@ impl<'a> Order<'a> {
             (0, batch, number, locks, calls) => {
                 Self::Round { batch, number, locks, calls: Payload::Borrowed(calls) }
             }
-            (1, batch, 0, [], piece) => Self::Finish { batch, piece: Payload::Borrowed(piece) },
+            (1, batch, 0, [], write_set) => {
+                Self::Finish { batch, write_set: Payload::Borrowed(write_set) }
+            }
             (2, _, 0, [], []) => Self::Probe,
             (3, batch, id, [], []) => Self::Remind { batch, participant: PartitionId(id) },
             (4, batch, 0, [], []) => Self::Continue { batch },

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::{Installation, Perform};
 use crate::config::EngineConfig;
 use crate::ids::{Index, Key, Keyspace, PartitionId, Term};
-use crate::rdb::{HashField, Piece};
+use crate::rdb::{Chunk, HashField};
 use crate::ring::Ring;
 use crate::store::{Builder, Field, Score, Store, Type, Version};
 use crate::time::{Stamp, WallTime};
@@ -54,22 +54,22 @@ impl FirstKeys {
     }
 
     /// Adds a whole string, which is stored at once, or the next item of a collection.
-    pub fn add(&mut self, piece: Piece<'_>) {
+    pub fn add(&mut self, chunk: Chunk<'_>) {
         let Self { store, item, .. } = self;
         item.clear();
-        let (kind, item) = match piece {
-            Piece::String(string) => {
+        let (kind, item) = match chunk {
+            Chunk::String(string) => {
                 let key = Key { keyspace: self.keyspace, name: &self.name };
                 return store.set(key, string, self.expires_at, VERSION);
             }
-            Piece::Element(element) => (Type::List, element),
-            Piece::Member(member) => (Type::Set, member),
-            Piece::Scored(member, score) => {
+            Chunk::Element(element) => (Type::List, element),
+            Chunk::Member(member) => (Type::Set, member),
+            Chunk::Scored(member, score) => {
                 item.extend_from_slice(&Score::new(score).0.to_be_bytes());
                 item.extend_from_slice(member);
                 (Type::SortedSet, &item[..])
             }
-            Piece::Field(HashField { name, value, expires_at }) => {
+            Chunk::Field(HashField { name, value, expires_at }) => {
                 Field { name, value, expires_at: expires_at.map(WallTime) }.put(item);
                 (Type::Hash, &item[..])
             }

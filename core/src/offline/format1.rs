@@ -214,7 +214,7 @@ impl<'a> Fields<'a> {
         Ok(self)
     }
 
-    /// `flags | deadline, if bit 3 is set | value`. Bits 2 and 5 choose only the answer.
+    /// `flags | deadline, if bit 3 is set | value`. Bits 2 and 5 choose only the reply.
     fn set(&mut self) -> Step<'_, 'a> {
         let flags = take_below(&mut self.reader, 1 << 6)?;
         for (bit, name) in [(0, "NX"), (1, "XX"), (4, "KEEPTTL")] {

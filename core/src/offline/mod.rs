@@ -8,9 +8,9 @@ mod choice;
 mod first_keys;
 pub mod format1;
 mod install;
-mod pieces;
 mod reading;
 mod until;
+mod write_sets;
 
 pub use choice::{Choice, Verdict, choose, choose_in_format_1, nodes_in_format_1};
 pub use first_keys::FirstKeys;

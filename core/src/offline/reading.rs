@@ -20,7 +20,7 @@ use crate::outputs::FileId;
 use crate::peers::notes_old_copy;
 use crate::quorum::Config;
 use crate::raft::{History, ending_with, origin_stamp};
-use crate::replica::forwarding::Answers;
+use crate::replica::forwarding::Replies;
 use crate::replica::recover::offline::Replay;
 use crate::ring::Ring;
 use crate::store::Store;
@@ -30,8 +30,8 @@ use crate::wal::{
     WalRecovery,
 };
 
-/// Bytes of a piece when two eventual replicas merge.
-const PIECE_BYTES: usize = 1 << 20;
+/// Bytes of a chunk when two eventual replicas merge.
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// The format of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ pub struct Survey {
     pub(super) candidates: BTreeSet<NodeId>,
     /// Whether the log has ever needed other nodes: to begin, or for a repair.
     pub(super) needed_peers: bool,
-    /// The keys of its copy of partition 0, with the pieces of decided transactions.
+    /// The keys of its copy of partition 0, with the chunks of decided transactions.
     pub(super) decisions: Option<Box<Store>>,
 }
 
@@ -171,10 +171,10 @@ impl Keys {
         let mut next = Some(Position::default());
         while let Some(at) = next {
             let mut request = Vec::new();
-            let mut piece = Vec::new();
+            let mut chunk = Vec::new();
             ours.ask(&at, &mut request);
-            theirs.piece(&request, PIECE_BYTES, &mut piece).expect("the request was just made");
-            let taken = ours.take_piece(&at, &piece, theirs.seen(), &mut Vec::new());
+            theirs.chunk(&request, CHUNK_BYTES, &mut chunk).expect("the request was just made");
+            let taken = ours.take_chunk(&at, &chunk, theirs.seen(), &mut Vec::new());
             next = taken.ok().flatten().expect("the piece answers the request").next;
         }
         ours.merge_seen(theirs.seen(), &mut Vec::new());
@@ -220,16 +220,16 @@ impl Reading {
         self.wal.wants()
     }
 
-    /// Takes the next piece of that file.
-    pub fn feed_piece(&mut self, piece: &FileContent<'_>, is_last: bool) -> Result<(), WalError> {
-        self.wal.feed_piece(piece, is_last, &mut self.collector)
+    /// Takes the next chunk of that file.
+    pub fn feed_chunk(&mut self, chunk: &FileContent<'_>, is_last: bool) -> Result<(), WalError> {
+        self.wal.feed_chunk(chunk, is_last, &mut self.collector)
     }
 
     /// The survey, and the keys of the wanted partitions that the log has.
     pub fn finish(self) -> (Survey, BTreeMap<PartitionId, Keys>) {
         let Self { wal, mut collector } = self;
         let (mut found, wal) = wal.finish(Beginning::default());
-        let is_old_copy = notes_old_copy(wal.note_on_lives());
+        let is_old_copy = notes_old_copy(wal.note_on_boots());
         let ring = found.partitions.remove(&PartitionId::RING_COPY).and_then(|own| own.snapshot);
         let ring = ring.and_then(|(.., chunks)| Ring::decode(chunks.first()?).ok());
         let mut survey = Survey { ring, needed_peers: found.damaged, ..Survey::default() };
@@ -238,7 +238,7 @@ impl Reading {
             _ => None,
         }));
         let mut built = BTreeMap::new();
-        for (id, own) in found.partitions.into_iter().filter(|(id, _)| *id <= PartitionId::MOST) {
+        for (id, own) in found.partitions.into_iter().filter(|(id, _)| *id <= PartitionId::MAX) {
             collector.open(id, &own);
             let partition = collector.partitions.remove(&id).expect("it was just opened");
             survey.candidates.extend(own.hard_state.1);
@@ -313,7 +313,7 @@ impl Collector {
 
 impl Loader for Collector {
     fn takes(&self, id: PartitionId) -> bool {
-        id <= PartitionId::MOST && !self.wanted.salvage
+        id <= PartitionId::MAX && !self.wanted.salvage
     }
 
     fn chunk(&mut self, id: PartitionId, chunk: &[u8]) {
@@ -365,7 +365,7 @@ impl Partition {
         if number == 0 {
             let mut header = Reader::new(&chunk);
             self.extent.config = config_in_header(&mut header).ok();
-            let lineage = Answers::take(&mut header).and_then(|_| Lineage::take(&mut header));
+            let lineage = Replies::take(&mut header).and_then(|_| Lineage::take(&mut header));
             self.extent.history.lineage = lineage.unwrap_or_default();
         }
         match &mut self.builder {

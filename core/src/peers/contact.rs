@@ -5,14 +5,14 @@
 use alloc::vec::Vec;
 
 use super::{Peer, Peers};
+use crate::headroom::Occupancy;
 use crate::ids::NodeId;
-use crate::room::Occupancy;
 use crate::time::{Instant, Span};
 
 /// How long a contact lasts after it was last needed.
 const LINGER: Span = Span::millis(5_000);
 /// How long a live node may take to answer a new contact.
-const ANSWER_WITHIN: Span = Span::millis(1_000);
+const REPLY_WITHIN: Span = Span::millis(1_000);
 
 /// The reasons for heartbeats between this node and another one.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,7 @@ impl Contact {
 impl Peer {
     /// Whether its silence means nothing yet.
     pub(crate) fn is_being_contacted(&self, now: Instant) -> bool {
-        let recent = self.contact.since.is_some_and(|since| now.since(since) < ANSWER_WITHIN);
+        let recent = self.contact.since.is_some_and(|since| now.since(since) < REPLY_WITHIN);
         recent && !self.contact.neighbour
     }
 }
@@ -76,9 +76,9 @@ impl Peers {
     }
 
     /// Takes a report of room that another engine has got, unless the node reports here too.
-    pub(crate) fn hear_of_room(&mut self, node: NodeId, room: Occupancy, now: Instant) {
+    pub(crate) fn hear_of_headroom(&mut self, node: NodeId, headroom: Occupancy, now: Instant) {
         if self.peer(node).is_none_or(|peer| !peer.contact.is_open()) {
-            self.rooms.note(node, room, now);
+            self.headrooms.note(node, headroom, now);
         }
     }
 
@@ -119,7 +119,7 @@ impl Peers {
         }
     }
 
-    /// Sends a node a heartbeat in this turn, ahead of the answers to its commands.
+    /// Sends a node a heartbeat in this turn, ahead of the replies to its commands.
     pub(crate) fn heartbeat_now(&mut self, node: NodeId) {
         if let Some(Peer { contact, .. }) = self.peer_mut(node)
             && contact.is_open()

@@ -1,8 +1,8 @@
-//! What a node that catches up may write between two measurements of its room.
+//! What a node that catches up may write between two measurements of its headroom.
 //!
 //! Leaders stop at its next report, but their windows may hold more than its disk.
 
-use crate::room::Occupancy;
+use crate::headroom::Occupancy;
 
 /// The committed entries that the followers of one engine may still take.
 #[derive(Clone, Copy, Debug)]
@@ -17,11 +17,11 @@ impl DiskAllowance {
 
     /// The allowance of one of `engines`. It leaves the room for a snapshot, until the node is out
     /// of disk. From then on, leaders send only what fits.
-    pub(crate) fn new(room: &Occupancy, is_out_of_disk: bool, engines: u8) -> Self {
-        let kept = if is_out_of_disk { 0 } else { room.least_free_disk() };
+    pub(crate) fn new(headroom: &Occupancy, is_out_of_disk: bool, engines: u8) -> Self {
+        let kept = if is_out_of_disk { 0 } else { headroom.min_free_disk() };
         Self {
-            bytes: room.free_disk().saturating_sub(kept) / u64::from(engines),
-            takes_any: is_out_of_disk || !room.needs_compaction(),
+            bytes: headroom.free_disk().saturating_sub(kept) / u64::from(engines),
+            takes_any: is_out_of_disk || !headroom.needs_compaction(),
         }
     }
 
@@ -38,15 +38,15 @@ impl DiskAllowance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::room::{Policy, Usage};
+    use crate::headroom::{Policy, Usage};
 
     #[test]
     fn entries_leave_the_room_for_a_snapshot() {
         let taken = |log, messages: [usize; 3]| {
             let used = Usage { data: 200, largest: 200, log, ..Usage::default() };
-            let room =
+            let headroom =
                 Occupancy { memory: u64::MAX, policy: Policy::NoEviction, disk: 1_200, used };
-            let mut allowance = DiskAllowance::new(&room, room.is_out_of_disk(), 2);
+            let mut allowance = DiskAllowance::new(&headroom, headroom.is_out_of_disk(), 2);
             messages.map(|bytes| allowance.take(bytes))
         };
         assert_eq!(taken(400, [200, 101, 100]), [true, false, true]);

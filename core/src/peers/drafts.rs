@@ -16,9 +16,9 @@ pub(crate) struct LongDrafts {
 }
 
 impl LongDrafts {
-    /// Whether a draft that builds up to `most` bytes may leave now. If not, its partition waits.
-    pub(crate) fn admit(&mut self, partition: PartitionId, most: usize, room: usize) -> bool {
-        let fits = self.running == 0 || (self.running + 1).saturating_mul(most) <= room;
+    /// Whether a draft that builds up to `max` bytes may leave now. If not, its partition waits.
+    pub(crate) fn admit(&mut self, partition: PartitionId, max: usize, headroom: usize) -> bool {
+        let fits = self.running == 0 || (self.running + 1).saturating_mul(max) <= headroom;
         if fits {
             self.running += 1;
         } else {

@@ -4,15 +4,15 @@
 //! If the link between two nodes is broken, a third node that both reach is their relay. For
 //! partitions, a node heard through a relay is heard.
 
+mod boots;
 mod contact;
 mod disk_allowance;
 mod disks;
 mod drafts;
+mod headrooms;
 mod large_calls;
-mod lives;
 mod order;
-mod rooms;
-mod stored_lives;
+mod stored_boots;
 mod under_way;
 
 use alloc::collections::BTreeMap;
@@ -20,31 +20,31 @@ use alloc::vec::Vec;
 
 use crate::bytes::put_u32;
 use crate::config::Timing;
-use crate::ids::{Epoch, Life, NodeId};
+use crate::headroom::Serial;
+use crate::ids::{Boot, Epoch, NodeId};
 use crate::ring::Level;
-use crate::room::Serial;
 use crate::time::{Instant, Now, Span, WallTime};
 
+pub(crate) use boots::{BootsReport, HeardBoots, Missed, OwnBoots};
 use contact::Contact;
 pub(crate) use disk_allowance::DiskAllowance;
 use disks::PeerDisk;
 pub(crate) use disks::{DiskReport, SnapshotStage};
+use headrooms::Headrooms;
 pub(crate) use large_calls::LargeCall;
-pub(crate) use lives::{HeardLives, LivesReport, Missed, OwnLives};
 use order::NewestHeartbeat;
-use rooms::Rooms;
-pub(crate) use stored_lives::notes_old_copy;
+pub(crate) use stored_boots::notes_old_copy;
 
 /// One other node.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     pub(crate) node: NodeId,
     pub(crate) contact: Contact,
-    /// The latest life of the node that this process has heard.
-    pub(crate) life: Life,
-    /// When this process first heard that life.
-    pub(crate) life_heard_at: Instant,
-    pub(crate) lives: HeardLives,
+    /// The latest boot of the node that this process has heard.
+    pub(crate) boot: Boot,
+    /// When this process first heard that boot.
+    pub(crate) boot_heard_at: Instant,
+    pub(crate) boots: HeardBoots,
     pub(crate) newest: NewestHeartbeat,
     /// The epoch of its ring.
     pub(crate) epoch: Epoch,
@@ -83,8 +83,8 @@ pub(crate) struct Peer {
     /// Bytes of those that have met a swamped link, since one has met a free link.
     pub(crate) published_late: usize,
     /// Its newest report of room.
-    pub(crate) last_room: Serial,
-    /// The number of the last message in a channel that came from its present life.
+    pub(crate) last_headroom: Serial,
+    /// The number of the last message in a channel that came from its present boot.
     pub(crate) received: u64,
     /// The last of them that was meant for an earlier process of this node.
     pub(crate) before_start: u64,
@@ -105,11 +105,11 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// A heartbeat of this life names its last message in a channel. Returns whether one is lost.
-    pub(crate) fn note_published(&mut self, life: Life, last: u64) -> bool {
-        if life > self.life {
+    /// A heartbeat of this boot names its last message in a channel. Returns whether one is lost.
+    pub(crate) fn note_published(&mut self, boot: Boot, last: u64) -> bool {
+        if boot > self.boot {
             self.received = 0;
-            self.before_start = if self.life == Life(0) { last } else { 0 };
+            self.before_start = if self.boot == Boot(0) { last } else { 0 };
         }
         let is_missing = last > self.received;
         self.received = self.received.max(last);
@@ -145,11 +145,11 @@ pub(crate) struct Peers {
     pub(crate) stalled: bool,
     /// What this engine tells others about its disk.
     pub(crate) disk: DiskReport,
-    pub(crate) own_lives: OwnLives,
-    /// The lives of the nodes that only earlier processes have met.
-    recalled_lives: BTreeMap<NodeId, HeardLives>,
-    /// Whether the log has all that is known of lives.
-    pub(crate) has_stored_lives: bool,
+    pub(crate) own_boots: OwnBoots,
+    /// The boots of the nodes that only earlier processes have met.
+    recalled_boots: BTreeMap<NodeId, HeardBoots>,
+    /// Whether the log has all that is known of boots.
+    pub(crate) has_stored_boots: bool,
     /// This node knows of users of the cluster.
     pub(crate) has_users: bool,
     /// A leader here loads a search index. Another node has just reported the same.
@@ -177,7 +177,7 @@ pub(crate) struct Peers {
     /// See [`Peers::hasten`].
     urgent: Vec<NodeId>,
     /// How full this node and the others are.
-    pub(crate) rooms: Rooms,
+    pub(crate) headrooms: Headrooms,
 }
 
 impl Peers {
@@ -194,8 +194,8 @@ impl Peers {
             node,
             contact,
             epoch: Epoch(0),
-            life: Life(0),
-            lives: self.recalled_lives.remove(&node).unwrap_or_default(),
+            boot: Boot(0),
+            boots: self.recalled_boots.remove(&node).unwrap_or_default(),
             newest: NewestHeartbeat::default(),
             heard: None,
             alive: false,
@@ -208,14 +208,14 @@ impl Peers {
             users: false,
             doubted: false,
             crashed: false,
-            life_heard_at: now,
+            boot_heard_at: now,
             changed_at: now,
             clock: None,
             lags_since: None,
             published: 0,
             published_told: 0,
             published_late: 0,
-            last_room: Serial::default(),
+            last_headroom: Serial::default(),
             received: 0,
             before_start: 0,
             unsent: 0,
@@ -290,7 +290,7 @@ impl Peers {
         peer.lags_since = None;
         // After the end of a contact, silence says nothing about the node.
         if peer.contact.is_open() {
-            self.rooms.forget(node);
+            self.headrooms.forget(node);
         }
         self.set_asked(node, false, now);
     }
@@ -418,10 +418,10 @@ impl Peers {
         &self.unlinked
     }
 
-    /// Treats links that were silent for `patience` as broken.
-    pub(crate) fn break_silent_links(&mut self, now: Instant, patience: Span) {
+    /// Treats links that were silent for `timeout` as broken.
+    pub(crate) fn break_silent_links(&mut self, now: Instant, timeout: Span) {
         for peer in self.nodes.iter_mut().filter(|peer| peer.near) {
-            if now.since(peer.linked_at) >= patience {
+            if now.since(peer.linked_at) >= timeout {
                 peer.near = false;
                 self.links_changed = true;
             }

@@ -5,13 +5,13 @@
 //! election timeout, which is as long as it proves that its sender is alive.
 
 use crate::config::Timing;
-use crate::ids::Life;
+use crate::ids::Boot;
 use crate::time::{Instant, WallTime};
 
 /// The newest heartbeat of one node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NewestHeartbeat {
-    life: Life,
+    boot: Boot,
     sent: WallTime,
     outranks_until: Instant,
 }
@@ -20,14 +20,14 @@ impl NewestHeartbeat {
     /// Takes a heartbeat that has arrived at `now`. Returns whether it is the newest.
     pub(crate) fn advance(
         &mut self,
-        life: Life,
+        boot: Boot,
         sent: WallTime,
         now: Instant,
         timing: &Timing,
     ) -> bool {
-        let is_newest = life != self.life || sent >= self.sent || now >= self.outranks_until;
+        let is_newest = boot != self.boot || sent >= self.sent || now >= self.outranks_until;
         if is_newest {
-            *self = Self { life, sent, outranks_until: now.plus(timing.election_timeout) };
+            *self = Self { boot, sent, outranks_until: now.plus(timing.election_timeout) };
         }
         is_newest
     }
@@ -43,7 +43,7 @@ mod tests {
         let timing = Timing::default();
         let timeout = timing.election_timeout.0;
         let mut hear =
-            |life, sent, now| newest.advance(Life(life), WallTime(sent), Instant(now), &timing);
+            |boot, sent, now| newest.advance(Boot(boot), WallTime(sent), Instant(now), &timing);
         assert!(hear(1, 900, 0));
         assert!(hear(1, 900, 1), "a frozen clock");
         assert!(!hear(1, 500, 2) && !hear(1, 600, timeout), "a backlog");

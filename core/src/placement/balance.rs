@@ -93,10 +93,10 @@ impl Problem<'_> {
     }
 
     fn fits(&self, row: &[usize], site: usize) -> bool {
-        !row.contains(&site) && self.has_room(row, self.zone[site])
+        !row.contains(&site) && self.has_headroom(row, self.zone[site])
     }
 
-    fn has_room(&self, row: &[usize], zone: usize) -> bool {
+    fn has_headroom(&self, row: &[usize], zone: usize) -> bool {
         row.iter().filter(|&&site| self.zone[site] == zone).count() < self.zone_limit[zone] as usize
     }
 }
@@ -313,7 +313,7 @@ impl<'a> Flow<'a> {
 
     /// Whether a row has room in a zone once `from` has left the row.
     fn may_enter(&self, row: usize, from: usize, zone: usize) -> bool {
-        self.problem.zone[from] == zone || self.problem.has_room(&self.rows[row], zone)
+        self.problem.zone[from] == zone || self.problem.has_headroom(&self.rows[row], zone)
     }
 
     fn set_level(&mut self, vertex: usize, level: u32) {

@@ -67,7 +67,7 @@ impl Partitioning {
     /// together. The first keyspace is always spread over all partitions.
     pub fn new(first: PartitionId, partitions: u32, whole: KeyspaceSet) -> Option<Self> {
         let fits = (1..=u32::from(SLOTS)).contains(&partitions)
-            && (1..=PartitionId::MOST.0 + 1 - partitions).contains(&first.0);
+            && (1..=PartitionId::MAX.0 + 1 - partitions).contains(&first.0);
         let whole = KeyspaceSet(whole.0 & !1);
         let colocation = Colocation::NONE;
         fits.then_some(Self { first: first.0, partitions, whole, colocation })

@@ -34,9 +34,9 @@ pub(super) fn quotas(sites: &[Site], partitions: u32, factor: usize) -> Quota {
         for at in full {
             // The excess goes to other zones, which may then exceed their limits in turn.
             let members: Vec<usize> = open.iter().copied().filter(|&i| zone[i] == at).collect();
-            let most = zone_limit[at] * partitions;
-            share_out(sites, &members, most, partitions, &mut shares);
-            left -= most;
+            let max = zone_limit[at] * partitions;
+            share_out(sites, &members, max, partitions, &mut shares);
+            left -= max;
             open.retain(|&i| zone[i] != at);
         }
     }
@@ -86,22 +86,22 @@ fn overfull_zones(
     (0..taken.len()).filter(|&at| taken[at] > zone_limit[at] * partitions).collect()
 }
 
-/// Distributes `total` replicas among `members` by weight, at most `most` for each, by the largest
+/// Distributes `total` replicas among `members` by weight, at most `max` for each, by the largest
 /// remainder method.
-fn share_out(sites: &[Site], members: &[usize], total: u32, most: u32, shares: &mut [u32]) {
+fn share_out(sites: &[Site], members: &[usize], total: u32, max: u32, shares: &mut [u32]) {
     let mut open = members.to_vec();
     let mut left = u64::from(total);
     let weight = loop {
         let weight: u64 = open.iter().map(|&i| u64::from(sites[i].weight)).sum();
-        let is_full = |i: usize| left * u64::from(sites[i].weight) >= u64::from(most) * weight;
+        let is_full = |i: usize| left * u64::from(sites[i].weight) >= u64::from(max) * weight;
         let full: Vec<usize> = open.iter().copied().filter(|&i| is_full(i)).collect();
         if full.is_empty() {
             break weight;
         }
         for &i in &full {
-            shares[i] = most;
+            shares[i] = max;
         }
-        left -= u64::from(most) * full.len() as u64;
+        left -= u64::from(max) * full.len() as u64;
         open.retain(|i| !full.contains(i));
     };
     if open.is_empty() {

@@ -173,9 +173,9 @@ fn a_new_site_moves_few_replicas() {
                 after.replicas(partition).iter().filter(|node| is_new(&partition, node)).count()
             })
             .sum();
-        let least = partitions as usize * 3 / (count + 1);
-        assert!(moved >= least, "the new site takes its share");
-        assert!(moved * 10 <= least * 13, "{moved} of {least} moved");
+        let min = partitions as usize * 3 / (count + 1);
+        assert!(moved >= min, "the new site takes its share");
+        assert!(moved * 10 <= min * 13, "{moved} of {min} moved");
     }
 }
 

@@ -19,7 +19,7 @@ use crate::message::{self, Message};
 use crate::raft::{Context, Journal, Raft};
 use crate::time::Instant;
 
-/// The answers that a blank replica has got.
+/// The replies that a blank replica has got.
 #[derive(Debug, Default)]
 pub(crate) struct Bootstrap {
     /// The others that are blank.

@@ -23,7 +23,7 @@ use crate::time::{Instant, Span};
 const TURNS_IN_SPREAD: u64 = 16;
 
 /// Each lost election doubles the waits of the next one, but at most this often.
-const MOST_DOUBLINGS: u32 = 4;
+const MAX_DOUBLINGS: u32 = 4;
 
 /// The state of a replica that asks for votes or owes one.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ pub(crate) struct Electing {
 impl Electing {
     /// A wait that is doubled for each lost election, since slow disks may need more time.
     pub(super) fn backed_off(&self, wait: Span) -> Span {
-        Span(wait.0 << self.lost.min(MOST_DOUBLINGS))
+        Span(wait.0 << self.lost.min(MAX_DOUBLINGS))
     }
 
     /// A leader is elected.
@@ -100,8 +100,8 @@ impl Raft {
         !self.damaged && !self.lacks_entries() && self.config().is_voter(self.me)
     }
 
-    /// Begins an election timeout: `least`, more for a higher rank, and a random part.
-    pub(crate) fn plan_campaign<J: Journal>(&mut self, least: Span, context: &mut Context<'_, J>) {
+    /// Begins an election timeout: `min`, more for a higher rank, and a random part.
+    pub(crate) fn plan_campaign<J: Journal>(&mut self, min: Span, context: &mut Context<'_, J>) {
         if !self.is_eligible() {
             self.campaign_at = None;
             return;
@@ -110,7 +110,7 @@ impl Raft {
         let timing = &context.config.timing;
         // A sole voter has no rival to keep apart from.
         if config.voters.len() == 1 && config.outgoing.is_empty() {
-            self.campaign_at = Some(context.now.plus(least));
+            self.campaign_at = Some(context.now.plus(min));
             return;
         }
         // Candidates split the votes if they stand at the same time (Raft, section 5.2). Their
@@ -118,17 +118,17 @@ impl Raft {
         let half_spread = self.electing.backed_off(timing.election_spread).0 / 2;
         let rank = config.voters.iter().position(|node| *node == self.me).unwrap_or_default();
         let by_rank = half_spread * rank as u64 / config.voters.len() as u64;
-        let by_chance = context.chance.up_to(half_spread);
+        let by_chance = context.rng.up_to(half_spread);
         let others_first = if self.barred { timing.election_timeout.0 } else { 0 };
         let wait = Span(by_rank + by_chance + others_first);
-        self.campaign_at = Some(context.now.plus(least).plus(wait));
+        self.campaign_at = Some(context.now.plus(min).plus(wait));
     }
 
     /// Begins the first election timeout of a process. It is short, since no leader is known.
     pub(crate) fn begin<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         let alone = self.config().is_alone();
-        let least = if alone { 0 } else { context.config.timing.election_timeout.0 / 4 };
-        self.plan_campaign(Span(least), context);
+        let min = if alone { 0 } else { context.config.timing.election_timeout.0 / 4 };
+        self.plan_campaign(Span(min), context);
     }
 
     /// The election timeout has ended: asks for pre-votes (Ongaro's thesis, section 9.6). They
@@ -221,8 +221,8 @@ impl Raft {
         self.electing.voted_at = Some(context.now);
         // The sync of the own vote may have used up the election timeout: it begins again. This
         // election counts as lost already, so one doubling is taken back.
-        let patience = self.electing.backed_off(context.config.timing.election_timeout).0 / 2;
-        self.plan_campaign(Span(patience), context);
+        let timeout = self.electing.backed_off(context.config.timing.election_timeout).0 / 2;
+        self.plan_campaign(Span(timeout), context);
         self.request_votes(false, context);
     }
 
@@ -399,7 +399,7 @@ impl Raft {
         assert!(!self.damaged, "a damaged replica cannot lead");
         self.role = Role::Leader;
         self.leader = Some(self.me);
-        self.note_leader(self.me, context.life);
+        self.note_leader(self.me, context.boot);
         self.refused_in = None;
         self.campaign_at = None;
         self.electing.end();

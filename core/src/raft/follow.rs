@@ -4,7 +4,7 @@
 
 use crate::bytes::{Malformed, Reader};
 use crate::event::{Event, StepDown};
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Boot, Index, NodeId, Term};
 use crate::lineage::Lineage;
 use crate::message::{
     self, AppendEntries, AppendRefused, AppendReply, EntryId, Message, take_entry,
@@ -150,7 +150,7 @@ impl Raft {
             return;
         }
         let last = if overruled { Index(0) } else { refused };
-        let refusal = AppendRefused { refused, last, overruled, ..self.refusal(context.life) };
+        let refusal = AppendRefused { refused, last, overruled, ..self.refusal(context.boot) };
         send_refusal(leader, refusal, context);
     }
 
@@ -192,12 +192,12 @@ impl Raft {
             self.follow(term, StepDown::HigherTerm, context);
         }
         if self.leader != Some(from) {
-            let life = super::histories::life_of(from, context.peers);
-            if self.has_followed_other_than(from, life) {
+            let boot = super::histories::boot_of(from, context.peers);
+            if self.has_followed_other_than(from, boot) {
                 self.following.restart();
             }
             self.leader = Some(from);
-            self.note_leader(from, life);
+            self.note_leader(from, boot);
             context.events.push(Event::Following { partition: self.partition, term, leader: from });
         }
         // No election timeout runs while a leader is heard. `leader_lost` begins the next one.
@@ -265,21 +265,21 @@ impl Raft {
         }
         // The leader has the entries that are committed here, so it need not go back further.
         let last = last.max(self.commit.min(append.previous));
-        let refusal = self.refusal(context.life);
+        let refusal = self.refusal(context.boot);
         send_refusal(to, AppendRefused { refused: append.previous, last, ..refusal }, context);
     }
 
     /// Tells a leader of an earlier term that there is a later one.
     pub(crate) fn tell_term<J: Journal>(&self, to: NodeId, context: &mut Context<'_, J>) {
-        send_refusal(to, self.refusal(context.life), context);
+        send_refusal(to, self.refusal(context.boot), context);
     }
 
     /// A refusal that tells the term and the damage of this replica, and names no entry.
-    fn refusal(&self, life: Life) -> AppendRefused {
+    fn refusal(&self, boot: Boot) -> AppendRefused {
         AppendRefused {
             partition: self.partition,
             term: self.term,
-            life,
+            boot,
             refused: Index(0),
             last: Index(0),
             damaged: self.damaged,
@@ -311,7 +311,7 @@ impl Raft {
         let reply = AppendReply {
             partition: self.partition,
             term: self.term,
-            life: context.life,
+            boot: context.boot,
             matched: self.following.agreed.min(self.durable),
             commit: self.commit,
             round: self.following.round,

@@ -11,7 +11,7 @@
 //! An [unclean](super::unclean) election keeps one history, and only a log that has it may win:
 //!
 //! 1. The later generation stays, since an operator has given up the other one before.
-//! 2. Otherwise the history with the later lives stays: some disk of it is no old copy.
+//! 2. Otherwise the history with the later boots stays: some disk of it is no old copy.
 //! 3. Otherwise the one that began first stays, since old copies have begun the other.
 
 use alloc::collections::BTreeMap;
@@ -20,7 +20,7 @@ use core::cmp::{Ordering, Reverse};
 
 use crate::bytes::{Malformed, Reader};
 use crate::event::{Event, StepDown};
-use crate::ids::{Index, Life, NodeId};
+use crate::ids::{Boot, Index, NodeId};
 use crate::lineage::Lineage;
 use crate::message::{self, EntryId, HistoryReport, Message};
 use crate::peers::Peers;
@@ -51,8 +51,8 @@ pub(super) struct Histories {
     reports: BTreeMap<NodeId, Report>,
     /// The nodes that the ring names for the partition. Only their histories can be kept.
     row: Vec<NodeId>,
-    /// The leader that this replica has refused as a witness, and its life.
-    refused: Option<(NodeId, Life)>,
+    /// The leader that this replica has refused as a witness, and its boot.
+    refused: Option<(NodeId, Boot)>,
     /// Since when it has had no leader, and when it has last asked the others since then.
     leaderless_since: Option<Instant>,
     asked_at: Option<Instant>,
@@ -62,7 +62,7 @@ pub(super) struct Histories {
 #[derive(Debug)]
 struct Report {
     history: History,
-    life: Life,
+    boot: Boot,
     heard_at: Instant,
 }
 
@@ -105,7 +105,7 @@ impl History {
         if !self.conflicts_with(other) {
             return self.commit > other.commit;
         }
-        match self.has_latest_lives(other, all).cmp(&other.has_latest_lives(self, all)) {
+        match self.has_latest_boots(other, all).cmp(&other.has_latest_boots(self, all)) {
             Ordering::Greater => true,
             Ordering::Less => false,
             Ordering::Equal => self.seniority(other) > other.seniority(self),
@@ -119,8 +119,8 @@ impl History {
         own.map_or((Index(u64::MAX), Reverse(None)), |origin| (origin.index, Reverse(origin.stamp)))
     }
 
-    /// Whether a disk that has missed no life is on this side, and against the other.
-    fn has_latest_lives(&self, other: &Self, all: &[&Self]) -> bool {
+    /// Whether a disk that has missed no boot is on this side, and against the other.
+    fn has_latest_boots(&self, other: &Self, all: &[&Self]) -> bool {
         let is_ally = |it: &&&Self| !it.conflicts_with(self) && it.conflicts_with(other);
         all.iter().filter(is_ally).any(|it| !it.is_old_copy)
     }
@@ -176,8 +176,8 @@ impl Raft {
         if !compares(context) {
             return;
         }
-        let life = life_of(leader, context.peers);
-        if self.histories.refused.replace((leader, life)) != Some((leader, life)) {
+        let boot = boot_of(leader, context.peers);
+        if self.histories.refused.replace((leader, boot)) != Some((leader, boot)) {
             self.send_history(leader, true, context);
         }
         self.review_histories(context);
@@ -238,8 +238,8 @@ impl Raft {
         let HistoryReport { commit, last, is_witness, is_old_copy, .. } = *report;
         let lineage = Lineage::take(&mut Reader::new(report.lineage))?;
         let history = History { commit, last, lineage, is_witness, is_old_copy };
-        let life = life_of(from, context.peers);
-        self.histories.reports.insert(from, Report { history, life, heard_at: context.now });
+        let boot = boot_of(from, context.peers);
+        self.histories.reports.insert(from, Report { history, boot, heard_at: context.now });
         self.review_histories(context);
         if report.asks {
             self.send_history(from, false, context);
@@ -254,12 +254,12 @@ impl Raft {
             return;
         }
         let peers = context.peers;
-        let runs = |node, life| peers.alive(node) && life_of(node, peers) == life;
+        let runs = |node, boot| peers.alive(node) && boot_of(node, peers) == boot;
         let max_age = Span(TIMEOUTS_OF_REPORT * context.config.timing.election_timeout.0);
-        reports.retain(|node, it| runs(*node, it.life) && context.now.since(it.heard_at) < max_age);
+        reports.retain(|node, it| runs(*node, it.boot) && context.now.since(it.heard_at) < max_age);
         // The dispute with a leader ends with its process, or with an unclean election.
         let is_settled = self.refused_in.is_none_or(|it| it.generation() < self.term.generation());
-        refused.take_if(|(leader, life)| is_settled || !runs(*leader, *life));
+        refused.take_if(|(leader, boot)| is_settled || !runs(*leader, *boot));
 
         let rival = self.rival(peers).filter(|_| !skips_syncs(context));
         let was_stopped = core::mem::replace(&mut self.histories.is_stopped, rival.is_some());
@@ -291,7 +291,7 @@ impl Raft {
             last: self.log.last_id(),
             lineage: self.log.lineage().clone(),
             is_witness: self.histories.refused.is_some(),
-            is_old_copy: self.damaged && peers.own_lives.is_old_copy(),
+            is_old_copy: self.damaged && peers.own_boots.is_old_copy(),
         }
     }
 
@@ -360,6 +360,6 @@ fn compares<J>(context: &Context<'_, J>) -> bool {
     context.keeps_lineage && !skips_syncs(context)
 }
 
-pub(super) fn life_of(node: NodeId, peers: &Peers) -> Life {
-    peers.peer(node).map_or(Life(0), |peer| peer.life)
+pub(super) fn boot_of(node: NodeId, peers: &Peers) -> Boot {
+    peers.peer(node).map_or(Boot(0), |peer| peer.boot)
 }

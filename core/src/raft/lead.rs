@@ -174,7 +174,7 @@ impl Raft {
         let follower = &mut leading.progress[at];
 
         let damaged = reply.damaged || follower.awaits_repair(reply.matched);
-        if !follower.hears(reply.life, damaged, last) {
+        if !follower.hears(reply.boot, damaged, last) {
             return;
         }
         follower.acknowledge(reply, damaged, context.now);
@@ -218,7 +218,7 @@ impl Raft {
 
         // A refusal acknowledges no entry, so it cannot show that a repair is done.
         let damaged = refusal.damaged || follower.awaits_repair(Index(0));
-        if !follower.hears(refusal.life, damaged, last) {
+        if !follower.hears(refusal.boot, damaged, last) {
             return;
         }
 
@@ -426,10 +426,10 @@ impl Raft {
         }
         let buffer = context.sends.buffer(follower.node.0);
         let start = message::begin_append(buffer, &append);
-        let most = if follower.is_spared() { 0 } else { context.config.limits.append_bytes.max(1) };
+        let max = if follower.is_spared() { 0 } else { context.config.limits.append_bytes.max(1) };
         let mut bytes = 0;
         let mut next = follower.next;
-        while let Some((term, entry)) = self.log.entry(next).filter(|_| bytes < most) {
+        while let Some((term, entry)) = self.log.entry(next).filter(|_| bytes < max) {
             message::push_entry(buffer, term, entry);
             bytes += entry.len();
             next = next.next();
@@ -503,9 +503,9 @@ impl Raft {
     }
 
     /// Whether the leader commits entries, as far as this replica knows. It has committed one of
-    /// its term, and none of those made here has waited for longer than `patience`.
-    pub(crate) fn commits(&self, now: Instant, patience: Span) -> bool {
-        let late = |(_, at): &(Index, Instant)| at.plus(patience) <= now;
+    /// its term, and none of those made here has waited for longer than `timeout`.
+    pub(crate) fn commits(&self, now: Instant, timeout: Span) -> bool {
+        let late = |(_, at): &(Index, Instant)| at.plus(timeout) <= now;
         let waits = self.leading.as_ref().and_then(|leading| leading.created.front());
         self.leader.is_some()
             && self.log.term(self.commit) == Some(self.term)

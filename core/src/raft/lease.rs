@@ -73,7 +73,7 @@ impl Raft {
         // Without syncs, a voter may have lost that entry instead, but only before its restart.
         if skips_syncs(context) {
             let voters = context.peers.peers().iter().filter(|it| self.config().is_voter(it.node));
-            made_by = voters.map(|voter| voter.life_heard_at).fold(made_by, Instant::max);
+            made_by = voters.map(|voter| voter.boot_heard_at).fold(made_by, Instant::max);
         }
         made_by.plus(self.longest_lease(context.config))
     }

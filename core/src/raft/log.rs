@@ -192,8 +192,8 @@ impl Log {
         let full = |chunk: &Vec<u8>| !chunk.is_empty() && chunk.len() + bytes.len() > CHUNK;
         if self.chunks.back().is_none_or(full) {
             // The only chunk of a short log grows with it. Later chunks are likely to be filled.
-            let most = if self.chunks.is_empty() { 0 } else { CHUNK };
-            let chunk = self.spare.pop().unwrap_or_else(|| Vec::with_capacity(most));
+            let max = if self.chunks.is_empty() { 0 } else { CHUNK };
+            let chunk = self.spare.pop().unwrap_or_else(|| Vec::with_capacity(max));
             self.chunks.push_back(chunk);
         }
         let number = self.first_chunk + self.chunks.len() as u64 - 1;

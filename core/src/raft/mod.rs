@@ -77,11 +77,11 @@ use alloc::vec::Vec;
 
 use crate::config::EngineConfig;
 use crate::event::{Event, StepDown};
-use crate::ids::{Epoch, Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::EntryId;
 use crate::outputs::Buffers;
 use crate::peers::Peers;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::time::Instant;
 
 use crate::quorum::{Config, Configs};
@@ -144,12 +144,12 @@ pub(crate) trait Journal {
 /// The surroundings of a replica during a turn.
 pub(crate) struct Context<'a, J> {
     pub(crate) now: Instant,
-    pub(crate) life: Life,
+    pub(crate) boot: Boot,
     pub(crate) config: &'a EngineConfig,
     /// Whether the cluster has the level of release 0.8, at which all nodes read lineages.
     pub(crate) keeps_lineage: bool,
     pub(crate) peers: &'a Peers,
-    pub(crate) chance: &'a mut Chance,
+    pub(crate) rng: &'a mut Rng,
     pub(crate) journal: &'a mut J,
     pub(crate) sends: &'a mut Buffers,
     pub(crate) events: &'a mut Vec<Event>,

@@ -1,6 +1,6 @@
 //! A leader's view of one follower.
 
-use crate::ids::{Index, Life, NodeId};
+use crate::ids::{Boot, Index, NodeId};
 use crate::message::{AppendRefused, AppendReply};
 use crate::time::Instant;
 
@@ -49,7 +49,7 @@ pub(crate) struct Progress {
     /// When it last advanced, or was sent something again.
     pub(super) moved_at: Instant,
     /// The latest run of its process that has replied.
-    pub(super) life: Life,
+    pub(super) boot: Boot,
     /// Its disk may have lost promises: it does not count until it holds the entry at `heal`.
     pub(crate) damaged: bool,
     /// The first entry made after the leader knew of the damage; 0 without damage.
@@ -78,7 +78,7 @@ impl Progress {
             round_sent: 0,
             waiting: false,
             moved_at: now,
-            life: Life(0),
+            boot: Boot(0),
             damaged: false,
             heal: Index(0),
             heals: false,
@@ -114,15 +114,15 @@ impl Progress {
         if self.damaged { Index(0) } else { self.matched }
     }
 
-    /// Notes the life and the damage that a reply reports. `last` is the end of the leader's log.
+    /// Notes the boot and the damage that a reply reports. `last` is the end of the leader's log.
     /// Returns false if the reply comes from an earlier run of the process, and must be ignored.
-    pub(super) fn hears(&mut self, life: Life, damaged: bool, last: Index) -> bool {
-        if life < self.life {
+    pub(super) fn hears(&mut self, boot: Boot, damaged: bool, last: Index) -> bool {
+        if boot < self.boot {
             return false;
         }
-        // A repair counts for one life, since the follower may have lost its disk again.
-        let knows_damage = self.damaged && life == self.life;
-        self.life = life;
+        // A repair counts for one boot, since the follower may have lost its disk again.
+        let knows_damage = self.damaged && boot == self.boot;
+        self.boot = boot;
         if damaged && !knows_damage {
             // Only an entry that is made after the loss can repair it: see `repair`.
             self.heal = last.next();
@@ -166,7 +166,7 @@ impl Progress {
     /// Whether a refusal of the append after `refused` still says something about the follower.
     pub(super) fn is_current_refusal(&self, refused: Index) -> bool {
         match self.state {
-            // Only the answer to the latest probe counts.
+            // Only the reply to the latest probe counts.
             State::Probe => refused == self.next.previous(),
             // A late refusal is about entries that both logs share by now.
             State::Pipeline | State::Files => refused > self.matched,

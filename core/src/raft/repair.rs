@@ -23,9 +23,9 @@
 //!   repaired it. Either the leader lacks that entry too, and it would be the first. Or the replica
 //!   held the chosen entry again when it voted, and refused.
 //!
-//! **A repair counts for one life.** The replica may lose its disk again before the leader knows,
+//! **A repair counts for one boot.** The replica may lose its disk again before the leader knows,
 //! and then the entry is older than the loss. So the message that names the entry also names the
-//! life that has reported the damage. Literature: Michael and others, *Recovering Shared Objects
+//! boot that has reported the damage. Literature: Michael and others, *Recovering Shared Objects
 //! Without Stable Storage* (DISC 2017), where quorums of this kind are called crash-consistent.
 //!
 //! **In a partition of two** each quorum has both voters. So the voter with an intact disk knows of
@@ -81,7 +81,7 @@ impl Raft {
     }
 
     /// After an append with this header, names the entry that repairs the follower, if there is
-    /// one. The envelope of relays carries the life, and every release opens it.
+    /// one. The envelope of relays carries the boot, and every release opens it.
     pub(super) fn send_repair<J: Journal>(
         &self,
         follower: &Progress,
@@ -97,8 +97,8 @@ impl Raft {
         message::put(&mut frame, &repair);
         let from = self.me;
         let to = follower.node;
-        let life = follower.life;
-        let sealed = Message::Relay(Relay { from, to, life, frame: &frame });
+        let boot = follower.boot;
+        let sealed = Message::Relay(Relay { from, to, boot, frame: &frame });
         message::send(context.sends, to.0, &sealed);
     }
 
@@ -124,8 +124,8 @@ impl Raft {
         }
     }
 
-    /// The disk has missed later lives of its node. Returns whether the replica counts as damaged:
-    /// not if a leader has repaired it since this life began.
+    /// The disk has missed later boots of its node. Returns whether the replica counts as damaged:
+    /// not if a leader has repaired it since this boot began.
     pub(crate) fn forget<J: Journal>(
         &mut self,
         missed: Missed,
@@ -136,7 +136,7 @@ impl Raft {
         }
         self.returning = match missed {
             Missed::Substitutes => self.prepare_return().map(Box::new),
-            Missed::TrustedLife => None,
+            Missed::TrustedBoot => None,
         };
         if self.role == Role::Leader {
             self.resign(StepDown::Forgot, context);

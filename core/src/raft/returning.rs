@@ -1,6 +1,6 @@
 //! How a replica resumes without a repair, when its disk returns after an empty substitute.
 //!
-//! A node that starts before its volume is mounted runs on an empty disk, and takes the next life.
+//! A node that starts before its volume is mounted runs on an empty disk, and takes the next boot.
 //! So the real disk looks like an old copy, and counts as damaged. If that happens to most voters,
 //! no leader is left to repair them, although nothing was lost.
 //!
@@ -15,8 +15,8 @@
 //!   no voter. That leader says so, or it was the returning node itself. This covers the writes
 //!   that were on their way.
 //!
-//! Only a voter that has heard the substitutes and the asking life replies. Any other one may be an
-//! old copy itself, or may miss a life on the real disk.
+//! Only a voter that has heard the substitutes and the asking boot replies. Any other one may be an
+//! old copy itself, or may miss a boot on the real disk.
 //!
 //! Invariant: each quorum includes a voter that has held the entry of any repair, and an intact log
 //! never gets older. An unclean election repairs without such an entry, but it needs all votes, so
@@ -26,7 +26,7 @@
 use alloc::vec::Vec;
 
 use crate::config::{EngineConfig, Fsync};
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Boot, Index, NodeId, Term};
 use crate::message::{self, AskRepairs, EntryId, Message, Repairs};
 use crate::quorum::Config;
 use crate::raft::{Context, Journal, Raft};
@@ -48,7 +48,7 @@ pub(super) struct Returning {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LastLeader {
     node: NodeId,
-    life: Life,
+    boot: Boot,
     term: Term,
     /// If this replica is that leader: the last entry by which it has repaired a follower.
     last_repair: Option<Index>,
@@ -131,8 +131,8 @@ impl Raft {
         let mut nodes: Vec<NodeId> = returning.configs.iter().flat_map(Config::members).collect();
         nodes.sort_unstable();
         nodes.dedup();
-        let previous = context.peers.own_lives.previous();
-        let question = AskRepairs { partition: self.partition, life: context.life, previous };
+        let previous = context.peers.own_boots.previous();
+        let question = AskRepairs { partition: self.partition, boot: context.boot, previous };
         for node in nodes {
             if node != self.me && only.is_none_or(|only| only == node) {
                 message::send(context.sends, node.0, &Message::AskRepairs(question));
@@ -148,8 +148,8 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         let Some(returning) = &mut self.returning else { return };
-        // A reply to an earlier life may be older than the last substitute.
-        if reply.question.life != context.life || reply.term.generation() > returning.generation {
+        // A reply to an earlier boot may be older than the last substitute.
+        if reply.question.boot != context.boot || reply.term.generation() > returning.generation {
             return;
         }
         returning.replies.retain(|(node, _)| *node != from);
@@ -176,14 +176,14 @@ impl Raft {
 /// The other voters.
 impl Raft {
     /// This replica or another one leads in the current term.
-    pub(super) fn note_leader(&mut self, node: NodeId, life: Life) {
-        self.last_leader = Some(LastLeader { node, life, term: self.term, last_repair: None });
+    pub(super) fn note_leader(&mut self, node: NodeId, boot: Boot) {
+        self.last_leader = Some(LastLeader { node, boot, term: self.term, last_repair: None });
     }
 
     /// Whether another process has led in the current term. Only old copies of disks cause that.
-    pub(super) fn has_followed_other_than(&self, node: NodeId, life: Life) -> bool {
+    pub(super) fn has_followed_other_than(&self, node: NodeId, boot: Boot) -> bool {
         self.last_leader
-            .is_some_and(|it| it.term == self.term && (it.node, it.life) != (node, life))
+            .is_some_and(|it| it.term == self.term && (it.node, it.boot) != (node, boot))
     }
 
     /// This leader may repair a follower by the entry at `index`.
@@ -207,12 +207,12 @@ impl Raft {
         // So may one that skips syncs, in a power cut.
         let needs_whole_run = context.config.fsync != Fsync::Always;
         let Some(peer) = context.peers.peer(from) else { return };
-        if !peer.lives.had_substitutes_after(question.previous, needs_whole_run) {
+        if !peer.boots.had_substitutes_after(question.previous, needs_whole_run) {
             return;
         }
-        // The asking life is about to make promises. If it went unheard, a copy of its disk could
+        // The asking boot is about to make promises. If it went unheard, a copy of its disk could
         // resume in the same way.
-        if peer.life != question.life {
+        if peer.boot != question.boot {
             return;
         }
         let last = self.log.last_id();

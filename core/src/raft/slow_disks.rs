@@ -10,7 +10,7 @@ use crate::time::{Instant, Span};
 /// A vote may wait for a sync that is under way, and then for its own.
 const SYNCS_OF_VOTE: u64 = 2;
 /// A full segment and a snapshot may come between these two.
-const MOST_SYNCS_OF_VOTE: u64 = 4;
+const MAX_SYNCS_OF_VOTE: u64 = 4;
 
 /// The most pre-votes of a term after which a replica waits. Its candidate may never get enough.
 const AWAITED_PRE_VOTES: u32 = 3;
@@ -78,7 +78,7 @@ impl Raft {
         let counts = |node| self.electing.votes.contains(&node) || is_awaited(node);
         self.role == Role::Candidate
             && self.config().quorum(counts)
-            && self.has_voted_within(MOST_SYNCS_OF_VOTE, context)
+            && self.has_voted_within(MAX_SYNCS_OF_VOTE, context)
     }
 
     /// Whether the vote of this replica reached its disk less than `syncs` syncs of the fastest
@@ -86,8 +86,8 @@ impl Raft {
     fn has_voted_within<J>(&self, syncs: u64, context: &Context<'_, J>) -> bool {
         let Some(voted_at) = self.electing.voted_at else { return false };
         let syncs = self.majority_sync_time(context).0.saturating_mul(syncs);
-        let most = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
-        context.now.since(voted_at) < most
+        let max = Span(syncs.saturating_add(context.config.timing.heartbeat_every.0));
+        context.now.since(voted_at) < max
     }
 
     /// How long the fastest majority needs for a sync. A minority that hangs does not count.
@@ -103,5 +103,5 @@ impl Raft {
 pub(super) fn transfer_timeout<J>(context: &Context<'_, J>) -> Span {
     let timing = &context.config.timing;
     let syncs = Span(SYNCS_OF_VOTE * context.peers.disk.last_sync.0);
-    timing.election_timeout.max(syncs.min(timing.patience))
+    timing.election_timeout.max(syncs.min(timing.request_timeout))
 }

@@ -4,7 +4,7 @@
 //! After a start, it therefore waits for a heartbeat, and for the newer ring that this may name.
 //! The wait is bounded, since a node must be able to serve its keys while all others are down.
 
-use crate::ids::{Index, Life};
+use crate::ids::{Boot, Index};
 use crate::raft::{Context, Journal, Raft};
 use crate::ring::{Ring, Row};
 use crate::time::Span;
@@ -27,9 +27,9 @@ impl Raft {
         let row = ring.row(self.partition);
         let is_in_doubt = row.epoch > self.config().epoch && row.voters() != [self.me];
         let has_old_ring = peers.iter().any(|it| it.alive && it.epoch > ring.epoch());
-        let has_heard_no_node = peers.iter().all(|it| it.life == Life(0));
+        let has_heard_no_node = peers.iter().all(|it| it.boot == Boot(0));
         let limit = if is_in_doubt || has_old_ring {
-            timing.patience
+            timing.request_timeout
         } else if has_heard_no_node {
             Span(TIMEOUTS * timing.election_timeout.0)
         } else {

@@ -47,8 +47,9 @@ impl Raft {
                 && !follower.is_spared()
                 && follower.state == State::Pipeline
         };
-        let answers_queries = |node| context.peers.peer(node).is_some_and(|it| !it.builds_index);
-        let rank = |it: &&Progress| (it.disk == Disk::Free, answers_queries(it.node), it.matched);
+        let replies_to_queries = |node| context.peers.peer(node).is_some_and(|it| !it.builds_index);
+        let rank =
+            |it: &&Progress| (it.disk == Disk::Free, replies_to_queries(it.node), it.matched);
         let best = leading.progress.iter().filter(fit).max_by_key(rank);
         let Some(to) = best.map(|follower| follower.node) else {
             return false;

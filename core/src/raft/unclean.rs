@@ -30,7 +30,7 @@ use alloc::vec::Vec;
 
 use crate::config::EngineConfig;
 use crate::event::{Event, StepDown};
-use crate::ids::{Epoch, Index, Life, NodeId, Term};
+use crate::ids::{Boot, Epoch, Index, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
 use crate::peers::Peers;
 use crate::quorum::{Config, Configs};
@@ -74,14 +74,14 @@ enum Stage {
 #[derive(Clone, Copy, Debug)]
 struct Grant {
     node: NodeId,
-    life: Life,
+    boot: Boot,
     damaged: bool,
 }
 
 impl Unclean {
     /// Whether the present run of a follower has elected the leader of `term` this way.
     pub(super) fn has_vote_of(&self, follower: &Progress, term: Term) -> bool {
-        let is_theirs = |vote: &Grant| (vote.node, vote.life) == (follower.node, follower.life);
+        let is_theirs = |vote: &Grant| (vote.node, vote.boot) == (follower.node, follower.boot);
         self.term == term && self.votes.iter().any(is_theirs)
     }
 
@@ -210,8 +210,8 @@ impl Raft {
 
     /// Leaves an election its time. That grows with each lost one, since disks may be slow.
     fn put_off_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
-        let least = self.electing.backed_off(context.config.timing.election_timeout).0;
-        self.unclean.look_at = context.now.plus(Span(least + context.chance.up_to(least)));
+        let min = self.electing.backed_off(context.config.timing.election_timeout).0;
+        self.unclean.look_at = context.now.plus(Span(min + context.rng.up_to(min)));
     }
 
     /// A leader with too many damaged followers can neither commit nor repair them.
@@ -299,8 +299,8 @@ impl Raft {
         let awaited = if vote.pre { Stage::PreVotes } else { Stage::Votes };
         let is_new = electorate.contains(&from) && votes.iter().all(|it| it.node != from);
         if *term == vote.term && *stage == awaited && is_new {
-            let life = context.peers.peer(from).map_or(Life(0), |peer| peer.life);
-            votes.push(Grant { node: from, life, damaged: vote.damaged });
+            let boot = context.peers.peer(from).map_or(Boot(0), |peer| peer.boot);
+            votes.push(Grant { node: from, boot, damaged: vote.damaged });
             self.count_unclean(context);
         }
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::rdb::payload::end_payload;
-use crate::rdb::{Payload, Piece, Sink, Source, Version, ensure, put_string};
+use crate::rdb::{Chunk, Payload, Sink, Source, Version, ensure, put_string};
 
 const LIBRARY: u8 = 0xF5;
 /// The version of Redis 7.0, the first with functions.
@@ -28,11 +28,11 @@ pub fn relabel_libraries(payload: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(out)
 }
 
-/// The code of each library in a payload. Compressed ones may have `most` bytes together.
-pub(crate) fn libraries(payload: &[u8], most: usize) -> Result<Vec<Vec<u8>>, Malformed> {
+/// The code of each library in a payload. Compressed ones may have `max` bytes together.
+pub(crate) fn libraries(payload: &[u8], max: usize) -> Result<Vec<Vec<u8>>, Malformed> {
     let mut source = Source::new(Payload::open_as_0_7(payload)?.value);
     let mut codes = Vec::new();
-    let left = &mut Allowance(most);
+    let left = &mut Allowance(max);
     while let Ok(mark) = source.byte() {
         let code = source.string(left)?;
         ensure(mark == LIBRARY && code.starts_with(b"#!"))?;
@@ -47,7 +47,7 @@ struct Allowance(usize);
 impl Sink for Allowance {
     type Error = Malformed;
 
-    fn take(&mut self, _: Piece<'_>) -> Result<(), Malformed> {
+    fn take(&mut self, _: Chunk<'_>) -> Result<(), Malformed> {
         Err(Malformed)
     }
 

@@ -44,8 +44,8 @@ use crate::bytes::Malformed;
 
 /// A part of a value.
 #[derive(Clone, Copy, Debug)]
-pub enum Piece<'a> {
-    /// A string. A [`Source`] passes it whole, and a backup may pass it in several pieces.
+pub enum Chunk<'a> {
+    /// A string. A [`Source`] passes it whole, and a backup may pass it in several chunks.
     String(&'a [u8]),
     /// The next element of a list.
     Element(&'a [u8]),
@@ -80,13 +80,13 @@ pub struct HashField<'a> {
     pub expires_at: Option<u64>,
 }
 
-/// Takes the pieces of a value. Only the sink can notice a name that comes twice.
+/// Takes the chunks of a value. Only the sink can notice a name that comes twice.
 pub trait Sink {
     /// Why the reading stops.
     type Error: From<Malformed>;
 
-    /// Takes the next piece.
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Self::Error>;
+    /// Takes the next chunk.
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Self::Error>;
 
     /// Allows a compressed string to expand. It is intact and has exactly this many bytes.
     fn allow(&mut self, _bytes: usize) -> Result<(), Self::Error> {

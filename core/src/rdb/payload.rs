@@ -90,7 +90,7 @@ impl<'a> Payload<'a> {
         ensure(self.has_templates || !form.is_of_template()).map(|()| (form, body))
     }
 
-    /// Passes the pieces of the value to a sink. No byte may follow the value.
+    /// Passes the chunks of the value to a sink. No byte may follow the value.
     pub fn read<S: Sink>(self, sink: &mut S) -> Result<(), S::Error> {
         let (form, body) = self.body()?;
         let mut source = Source::new(body);

@@ -9,7 +9,7 @@
 
 use crate::bytes::Malformed;
 use crate::rdb::packed::Packed;
-use crate::rdb::{Form, HashField, Piece, Sink, Source, ensure};
+use crate::rdb::{Chunk, Form, HashField, Sink, Source, ensure};
 
 /// Stands before names in a listpack.
 pub const PACKED_NAMES: u64 = 0;
@@ -90,6 +90,6 @@ impl Names<'_> {
                 &source.string(sink)?
             }
         };
-        sink.take(Piece::Field(HashField { name, value, expires_at: None }))
+        sink.take(Chunk::Field(HashField { name, value, expires_at: None }))
     }
 }

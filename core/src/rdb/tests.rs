@@ -6,23 +6,23 @@ use alloc::{format, vec};
 
 use super::*;
 
-/// Describes each piece, and counts the bytes that compressed strings ask for.
+/// Describes each chunk, and counts the bytes that compressed strings ask for.
 #[derive(Default)]
 struct Described {
-    pieces: Vec<String>,
+    chunks: Vec<String>,
     allowed: usize,
 }
 
 impl Sink for Described {
     type Error = Malformed;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
-        self.pieces.push(match piece {
-            Piece::String(bytes) | Piece::Element(bytes) | Piece::Member(bytes) => {
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Malformed> {
+        self.chunks.push(match chunk {
+            Chunk::String(bytes) | Chunk::Element(bytes) | Chunk::Member(bytes) => {
                 bytes.escape_ascii().to_string()
             }
-            Piece::Scored(_, score) => format!("{score:?}"),
-            Piece::Entry(id, fields) => {
+            Chunk::Scored(_, score) => format!("{score:?}"),
+            Chunk::Entry(id, fields) => {
                 let sizes = fields.pairs().map(|[name, value]| (name[0], value.len()));
                 format!("{id:?} {:?}", sizes.collect::<Vec<_>>())
             }
@@ -37,13 +37,13 @@ impl Sink for Described {
     }
 }
 
-/// The pieces of the body that a function writes, and its form.
+/// The chunks of the body that a function writes, and its form.
 fn written(put: impl FnOnce(&mut Vec<u8>) -> Form) -> (Vec<String>, u8) {
     let mut payload = Vec::new();
     let mut sink = Described::default();
     put_payload(&mut payload, put);
     Payload::open(&payload).and_then(|it| it.read(&mut sink)).expect("it was written here");
-    (sink.pieces, payload[0])
+    (sink.chunks, payload[0])
 }
 
 #[test]
@@ -61,8 +61,8 @@ fn lengths_and_scores_survive_at_their_limits() {
     }
     let scores = [0.1, -f64::MIN_POSITIVE, f64::MIN, 5e-324, -0.000_123_456_789_012_345_67];
     for score in scores.into_iter().chain([f64::INFINITY, f64::NEG_INFINITY]) {
-        let (pieces, _) = written(|out| put_sorted_set(out, 1, [(&b"m"[..], score)].into_iter()));
-        assert_eq!(pieces, [format!("{score:?}")]);
+        let (chunks, _) = written(|out| put_sorted_set(out, 1, [(&b"m"[..], score)].into_iter()));
+        assert_eq!(chunks, [format!("{score:?}")]);
     }
 }
 
@@ -93,7 +93,7 @@ fn lengths_that_lie_are_refused_before_anything_expands() {
     }
     let mut sink = Described::default();
     assert_eq!(Source::new(b"\xC3\x04\x04\x00a\x20\x00").value(Form::String, &mut sink), Ok(()));
-    assert_eq!((sink.pieces, sink.allowed), (vec!["aaaa".to_string()], 4));
+    assert_eq!((sink.chunks, sink.allowed), (vec!["aaaa".to_string()], 4));
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn entries_of_a_stream_survive_in_several_nodes() {
         wanted.push(format!("{last_id:?} {:?}", [(name, size)]));
     }
     let state = StreamState { last_id, entries_added: 250, ..StreamState::default() };
-    wanted.push(format!("{:?}", Piece::Stream(state)));
+    wanted.push(format!("{:?}", Chunk::Stream(state)));
     assert_eq!(written(|out| writer.finish(state, out)), (wanted, Form::Stream.byte()));
 }
 
@@ -126,12 +126,12 @@ fn a_stream_gets_the_oldest_form_that_holds_its_consumers() {
         writer.group(group);
         writer.consumer(consumer, vec![pending]);
         let wanted = [
-            Piece::Stream(state),
-            Piece::ConsumerGroup(group),
-            Piece::Consumer(consumer),
-            Piece::Pending(pending),
+            Chunk::Stream(state),
+            Chunk::ConsumerGroup(group),
+            Chunk::Consumer(consumer),
+            Chunk::Pending(pending),
         ];
-        let wanted = wanted.map(|piece| format!("{piece:?}")).to_vec();
+        let wanted = wanted.map(|chunk| format!("{chunk:?}")).to_vec();
         assert_eq!(written(|out| writer.finish(state, out)), (wanted, form.byte()));
     }
 }

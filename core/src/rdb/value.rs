@@ -3,7 +3,7 @@
 use crate::bytes::Malformed;
 use crate::rdb::packed::Packed;
 use crate::rdb::write::{INFINITY, NEGATIVE_INFINITY};
-use crate::rdb::{Form, HashField, Piece, Sink, Source, Word, ensure, stream};
+use crate::rdb::{Chunk, Form, HashField, Sink, Source, Word, ensure, stream};
 
 /// The kinds of nodes in a quicklist.
 const PLAIN_NODE: u64 = 1;
@@ -13,12 +13,12 @@ const PACKED_NODE: u64 = 2;
 const LAST_DEADLINE: u64 = (1 << 48) - 1;
 
 impl Source<'_> {
-    /// Reads the body of a value, and passes its pieces to a sink. An empty collection has none.
+    /// Reads the body of a value, and passes its chunks to a sink. An empty collection has none.
     pub fn value<S: Sink>(&mut self, form: Form, sink: &mut S) -> Result<(), S::Error> {
         match form {
             Form::String => {
                 let string = self.string(sink)?;
-                sink.take(Piece::String(&string))
+                sink.take(Chunk::String(&string))
             }
             Form::List | Form::Set | Form::Zset | Form::Zset2 => {
                 (0..self.length()?).try_for_each(|_| self.element(form, sink))
@@ -59,8 +59,8 @@ impl Source<'_> {
     fn element<S: Sink>(&mut self, form: Form, sink: &mut S) -> Result<(), S::Error> {
         let name = self.string(sink)?;
         sink.take(match form {
-            Form::List => Piece::Element(&name),
-            Form::Set => Piece::Member(&name),
+            Form::List => Chunk::Element(&name),
+            Form::Set => Chunk::Member(&name),
             Form::Zset => scored(&name, self.score_as_text()?)?,
             _ => scored(&name, f64::from_le_bytes(self.millis()?.to_le_bytes()))?,
         })
@@ -89,7 +89,7 @@ impl Source<'_> {
             let millis = self.millis()?.cast_signed();
             expires_at = (millis != -1).then(|| millis.max(1).cast_unsigned());
         }
-        sink.take(Piece::Field(HashField { name: &name, value: &value, expires_at }))
+        sink.take(Chunk::Field(HashField { name: &name, value: &value, expires_at }))
     }
 
     /// A string with packed entries.
@@ -105,15 +105,15 @@ impl Source<'_> {
         while !entries.is_empty() {
             let name = &*entries.word()?;
             match form {
-                Form::ListZiplist | Form::ListQuicklist2 => sink.take(Piece::Element(name)),
-                Form::SetIntset | Form::SetListpack => sink.take(Piece::Member(name)),
+                Form::ListZiplist | Form::ListQuicklist2 => sink.take(Chunk::Element(name)),
+                Form::SetIntset | Form::SetListpack => sink.take(Chunk::Member(name)),
                 Form::ZsetZiplist | Form::ZsetListpack => {
                     sink.take(scored(name, entries.word()?.parse()?)?)
                 }
                 _ => {
                     let value = &*entries.word()?;
                     let expires_at = deadline(if has_deadlines { entries.natural()? } else { 0 })?;
-                    sink.take(Piece::Field(HashField { name, value, expires_at }))
+                    sink.take(Chunk::Field(HashField { name, value, expires_at }))
                 }
             }?;
         }
@@ -121,8 +121,8 @@ impl Source<'_> {
     }
 }
 
-fn scored(member: &[u8], score: f64) -> Result<Piece<'_>, Malformed> {
-    ensure(!score.is_nan()).map(|()| Piece::Scored(member, score))
+fn scored(member: &[u8], score: f64) -> Result<Chunk<'_>, Malformed> {
+    ensure(!score.is_nan()).map(|()| Chunk::Scored(member, score))
 }
 
 /// The deadline of a field in Redis, where 0 stands for none.

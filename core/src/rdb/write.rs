@@ -26,11 +26,11 @@ pub fn put_string(out: &mut Vec<u8>, string: &[u8]) {
     out.extend_from_slice(string);
 }
 
-/// Appends a value that is a string of `len` bytes, from its pieces.
-pub fn put_text<'a>(out: &mut Vec<u8>, len: usize, pieces: impl Iterator<Item = &'a [u8]>) -> Form {
+/// Appends a value that is a string of `len` bytes, from its chunks.
+pub fn put_text<'a>(out: &mut Vec<u8>, len: usize, chunks: impl Iterator<Item = &'a [u8]>) -> Form {
     put_length(out, len as u64);
     let start = out.len();
-    pieces.for_each(|piece| out.extend_from_slice(piece));
+    chunks.for_each(|chunk| out.extend_from_slice(chunk));
     assert_eq!(out.len() - start, len, "the pieces have the given length");
     Form::String
 }

@@ -124,7 +124,7 @@ impl Base {
     fn may_follow_wall_clock(&self, context: &Context<'_>) -> bool {
         // An entry that is not applied here may set a deadline.
         let has_applied_all = self.raft.leads() && self.applied == self.raft.log.last();
-        // A piece of a transaction may bring deadlines that count from the time of its locks.
+        // A write set of a transaction may bring deadlines that count from the time of its locks.
         let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
         has_applied_all && is_free && !self.keeps_pace(context)
     }
@@ -331,8 +331,8 @@ fn corrected_offset_ms(base: &Base, noted: Option<Offset>, context: &Context<'_>
     (is_foreign || is_wrong).then_some(millis)
 }
 
-/// Whether this replica may propose an offset now. Locks freeze the offset, because a piece of a
-/// transaction must translate Unix times as its draft did.
+/// Whether this replica may propose an offset now. Locks freeze the offset, because a write set of
+/// a transaction must translate Unix times as its draft did.
 fn may_log_offset(base: &Base, participant: &Participant) -> bool {
     base.serves() && participant.locks().is_none() && !base.is_proposing()
 }

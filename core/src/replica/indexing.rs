@@ -24,7 +24,7 @@ use crate::store::{INDEXES, IndexState, Store, Upkeep};
 use crate::time::{Instant, Span};
 
 /// Scans wait this long for memory, which eviction may free. Writes may be refused meanwhile.
-const MEMORY_PATIENCE: Span = Span::millis(1_000);
+const MEMORY_TIMEOUT: Span = Span::millis(1_000);
 /// How often a scan that waits looks at the memory.
 const LOOK_EVERY: Span = Span::millis(5);
 /// The time between two tries of an index that has not fitted.
@@ -57,19 +57,19 @@ impl Indexing {
     /// Empties or resumes indexes, as the memory of the node demands. Returns whether scans go on.
     fn review_memory(&mut self, store: &mut Store, context: &Context<'_>) -> bool {
         let now = context.now.mono;
-        let room = context.peers.rooms.storable.unwrap_or(u64::MAX);
-        let may_scan = room > 0 || store.has_loading_index();
+        let headroom = context.peers.headrooms.storable.unwrap_or(u64::MAX);
+        let may_scan = headroom > 0 || store.has_loading_index();
         let is_stalled = !may_scan && store.has_index_in(IndexState::Building);
         self.stalled_since = is_stalled.then(|| self.stalled_since.unwrap_or(now));
-        if self.stalled_since.take_if(|since| now.since(*since) >= MEMORY_PATIENCE).is_some() {
+        if self.stalled_since.take_if(|since| now.since(*since) >= MEMORY_TIMEOUT).is_some() {
             store.starve_indexes(IndexState::Building);
         }
-        if room == 0 && context.books.heap().is_critical() {
+        if headroom == 0 && context.accounts.heap().is_critical() {
             store.starve_indexes(IndexState::Building);
             store.starve_indexes(IndexState::Ready);
         }
         if self.retry_at.take_if(|at| *at <= now).is_some() {
-            store.resume_indexes(room);
+            store.resume_indexes(headroom);
         }
         if store.has_index_in(IndexState::OutOfMemory) {
             self.retry_at.get_or_insert(now.plus(RETRY_EVERY));
@@ -97,7 +97,7 @@ impl Indexing {
         let now = context.now.mono;
         let term = base.raft().term();
         self.awaited.take_if(|(awaited, _)| *awaited != term);
-        let until = now.plus(context.config.timing.patience);
+        let until = now.plus(context.config.timing.request_timeout);
         let (_, until) = *self.awaited.get_or_insert((term, until));
         now < until || base.applied() < base.raft().commit()
     }
@@ -200,7 +200,7 @@ impl Replica {
         voters.retain(|node| context.peers.peer(*node).is_some_and(|peer| !peer.builds_index));
         let has_begun = voters.into_iter().any(|node| self.hand_back(node, context));
         if has_begun {
-            self.indexing.hands_over_at = now.plus(context.config.timing.patience);
+            self.indexing.hands_over_at = now.plus(context.config.timing.request_timeout);
         }
         has_begun
     }

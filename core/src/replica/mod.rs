@@ -7,7 +7,7 @@
 //! * `write`: proposes writes, holds them back, and returns them after a leadership.
 //! * `apply`: applies committed entries, also long commands and scripts.
 //! * `read`: linearizable reads, leases, queries and the history of changes.
-//! * `forwarding`: the way of a command to the leader, and of its answer back.
+//! * `forwarding`: the way of a command to the leader, and of its reply back.
 //! * `blocking`: clients that wait for elements. `pubsub`: channels and keyspace notifications.
 //! * `transactions`: a leader's part in transactions across partitions.
 //! * `indexing`: keeps search indexes and ordered names up to date.
@@ -71,12 +71,12 @@ pub(crate) use read::queries::put_users;
 pub(crate) use read::tracking::CHANGES_HOLD;
 pub(crate) use recover::Restore;
 pub(crate) use repair::scrub::VERIFIED_A_TURN;
-pub(crate) use snapshot::has_room_on_disk;
+pub(crate) use snapshot::has_headroom_on_disk;
 
 use apply::Applying;
 use apply::long_commands::LongCommands;
 use feed::brake;
-use forwarding::Answers;
+use forwarding::Replies;
 use read::changes::History;
 use read::freshness::Freshness;
 use read::queries::Queries;
@@ -96,7 +96,7 @@ pub(crate) struct Replica {
     pub(crate) history: History,
     memory: memory::Memory,
     pub(crate) eviction: eviction::Eviction,
-    pub(crate) answers: Answers,
+    pub(crate) replies: Replies,
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
     applying: Applying,
@@ -167,7 +167,7 @@ impl Replica {
             history,
             memory: memory::Memory::default(),
             eviction: eviction::Eviction::default(),
-            answers: snapshot.answers,
+            replies: snapshot.replies,
             receivers: BTreeMap::new(),
             catch_up: usage::CatchUp::default(),
             lag: lag::Lag::default(),
@@ -227,7 +227,7 @@ impl Replica {
             let open = self.base.raft.log.bytes_after(self.base.raft.commit());
             queued += open as usize + self.base.batch.bytes() + self.submissions.bytes();
         }
-        if writes && !self.memory.write_order.admits(from, self.has_log_room(), context) {
+        if writes && !self.memory.write_order.admits(from, self.has_log_headroom(), context) {
             return true;
         }
         queued > config.limits.uncommitted_bytes
@@ -337,7 +337,7 @@ impl Replica {
         self.propose_phase(outbox, context);
         self.commit_phase(context);
         self.apply_phase(outbox, context);
-        self.answer_phase(outbox, context);
+        self.reply_phase(outbox, context);
         self.send_phase(outbox, context);
         if self.retires_in.is_some() {
             self.resume_retiring(outbox, context);
@@ -391,7 +391,7 @@ impl Replica {
 
     /// Serves the transactions, reads, subscribers and queries that are ready.
     #[inline]
-    fn answer_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+    fn reply_phase(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         if self.participant.is_active {
             participant::serve(self, context);
         } else if self.base.id == PartitionId::RING {
@@ -399,7 +399,7 @@ impl Replica {
         }
         self.return_quota(context);
         self.resume_script_read(context);
-        self.answer_local_writes(context);
+        self.reply_to_local_writes(context);
         if self.sparing.has_full_follower() {
             self.give_up_waiting(context);
         }
@@ -520,18 +520,18 @@ impl Replica {
     fn release_log(&mut self, context: &Context<'_>) {
         let config = context.config;
         let done = self.settled().0.min(self.base.raft.durable()).min(self.snapshot.hold());
-        let most = config.limits.log_bytes.min(self.memory.portion.kept_log) as u64;
+        let max = config.limits.log_bytes.min(self.memory.portion.kept_log) as u64;
         if !self.base.raft.leads() {
             // If this replica leads next, other replicas may need these entries.
-            let most = most.min(self.history.spare_bytes() as u64);
-            if self.base.raft.log.bytes() > most / 2 {
-                self.base.raft.log.shrink(most / 4, done);
+            let max = max.min(self.history.spare_bytes() as u64);
+            if self.base.raft.log.bytes() > max / 2 {
+                self.base.raft.log.shrink(max / 4, done);
             }
             return;
         }
-        let most = self.feeds.log_to_hold(most, &self.base.store, context);
-        if self.base.raft.log.bytes() > most {
-            self.base.raft.log.shrink(most / 2, done);
+        let max = self.feeds.log_to_hold(max, &self.base.store, context);
+        if self.base.raft.log.bytes() > max {
+            self.base.raft.log.shrink(max / 2, done);
         }
         let needed = self.base.raft.needed_from().min(done);
         // A few entries more than needed spare a follower that was just replaced a snapshot.

@@ -31,7 +31,7 @@ impl Replica {
         self.base.raft.leads() || self.base.raft.leader().is_none()
     }
 
-    /// A node has begun a new life.
+    /// A node has begun a new boot.
     pub(crate) fn peer_restarted(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
         let lost = self.peer_unfit(node, context);
         self.snapshot.sender_gone(node, context);
@@ -112,7 +112,7 @@ impl Replica {
             Durable::Chunks { .. } => {}
             Durable::Repaired { .. } => {
                 if self.base.raft.is_blank() {
-                    context.peers.own_lives.trust();
+                    context.peers.own_boots.trust();
                 }
                 self.base.raft.repaired(&mut context.raft());
             }
@@ -129,7 +129,7 @@ impl Replica {
         resigns
     }
 
-    /// The disk lacks promises of earlier lives, so this replica may count as damaged.
+    /// The disk lacks promises of earlier boots, so this replica may count as damaged.
     pub(crate) fn disk_forgot(&mut self, missed: Missed, context: &mut Context<'_>) {
         if self.base.raft.forget(missed, &mut context.raft()) {
             context.wal.mark_damaged(self.base.id);
@@ -228,7 +228,7 @@ impl Replica {
         let row = context.ring.row(self.base.id);
         self.base.raft.may_be_new = row.is_new();
         if self.base.raft.is_outdated_by(row) {
-            self.disk_forgot(Missed::TrustedLife, context);
+            self.disk_forgot(Missed::TrustedBoot, context);
         }
     }
 }

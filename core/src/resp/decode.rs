@@ -4,12 +4,12 @@ use crate::bytes::Malformed;
 use crate::resp::parse::{Length, length};
 
 /// The greatest depth of nested answers. Our own have a depth of at most 8 (COMMAND DOCS).
-pub(crate) const MOST_DEPTH: usize = 32;
+pub(crate) const MAX_DEPTH: usize = 32;
 
 /// The most elements of an aggregate.
-const MOST_ELEMENTS: u64 = 1 << 31;
+const MAX_ELEMENTS: u64 = 1 << 31;
 
-/// An answer, borrowed from the received bytes.
+/// A reply, borrowed from the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value<'a> {
     /// `+`: a simple string.
@@ -36,7 +36,7 @@ pub enum Value<'a> {
     Map(Items<'a>),
     /// `~`: values without an order.
     Set(Items<'a>),
-    /// `>`: a push message, which is not the answer to a command.
+    /// `>`: a push message, which is not the reply to a command.
     Push(Items<'a>),
 }
 
@@ -85,7 +85,7 @@ impl<'a> Iterator for Items<'a> {
     }
 }
 
-/// Decodes the answer at the start of `bytes`. Returns it with its length, or `Ok(None)` if it is
+/// Decodes the reply at the start of `bytes`. Returns it with its length, or `Ok(None)` if it is
 /// incomplete. Does not recurse or allocate.
 pub fn decode(bytes: &[u8]) -> Result<Option<(Value<'_>, usize)>, Malformed> {
     let (kind, count, start) = match head(bytes, 0)? {
@@ -104,7 +104,7 @@ pub fn decode(bytes: &[u8]) -> Result<Option<(Value<'_>, usize)>, Malformed> {
     Ok(Some((value, used)))
 }
 
-/// Finds the end of an answer that arrives in pieces, and reads each value only once.
+/// Finds the end of a reply that arrives in chunks, and reads each value only once.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Extent {
     /// The end of the values that have arrived, and their number.
@@ -115,7 +115,7 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// Goes on through `bytes`, which begin as they did before. Returns the length of the answer
+    /// Goes on through `bytes`, which begin as they did before. Returns the length of the reply
     /// once it is complete.
     pub fn advance(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
         while self.values as u64 <= self.announced {
@@ -135,10 +135,10 @@ impl Extent {
     }
 }
 
-/// Validates the first answer. Returns its length, or `None` if it is incomplete.
+/// Validates the first reply. Returns its length, or `None` if it is incomplete.
 fn measure(bytes: &[u8]) -> Result<Option<usize>, Malformed> {
-    // The number of missing elements at each depth. The answer itself is the only one at the top.
-    let mut open = [0_u64; MOST_DEPTH + 1];
+    // The number of missing elements at each depth. The reply itself is the only one at the top.
+    let mut open = [0_u64; MAX_DEPTH + 1];
     open[0] = 1;
     let mut depth = 0;
     let mut at = 0;
@@ -171,7 +171,7 @@ fn head(bytes: &[u8], at: usize) -> Result<Option<(Head<'_>, usize)>, Malformed>
     match kind {
         b'$' | b'!' | b'=' => blob(bytes, at, kind),
         b'*' | b'%' | b'~' | b'>' => match length(bytes, at + 1) {
-            Length::Number(count, next) if count <= MOST_ELEMENTS => {
+            Length::Number(count, next) if count <= MAX_ELEMENTS => {
                 let count = if kind == b'%' { 2 * count } else { count };
                 Ok(Some((Head::Aggregate(kind, count), next)))
             }

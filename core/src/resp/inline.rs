@@ -4,15 +4,15 @@ use crate::resp::args::ArgsBuffer;
 use crate::resp::parse::{ParseError, Parsed};
 
 /// The most bytes of an inline command without its line end, as in Redis.
-const MOST_INLINE: usize = 64 << 10;
+const MAX_INLINE: usize = 64 << 10;
 
 /// Parses the line at the start of `bytes` into arguments.
 pub(super) fn inline(bytes: &[u8], args: &mut ArgsBuffer) -> Result<Parsed, ParseError> {
     let seen = args.progress.at;
-    let window = &bytes[..bytes.len().min(MOST_INLINE + 1)];
+    let window = &bytes[..bytes.len().min(MAX_INLINE + 1)];
     let Some(found) = window[seen..].iter().position(|&byte| byte == b'\n') else {
         args.progress.at = window.len();
-        if window.len() > MOST_INLINE {
+        if window.len() > MAX_INLINE {
             return Err(ParseError::InlineTooBig);
         }
         return Ok(Parsed::Incomplete { at_least: bytes.len() + 1 });

@@ -9,10 +9,10 @@ mod reply;
 mod tests;
 
 pub use args::{Args, ArgsBuffer};
-pub(crate) use decode::MOST_DEPTH;
+pub(crate) use decode::MAX_DEPTH;
 pub use decode::{Extent, Items, Value, decode};
 pub use parse::{
-    MOST_ARGUMENTS, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, check_stranger, parse,
+    MAX_ARGUMENTS, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, check_stranger, parse,
     parse_more,
 };
 pub(crate) use reply::put_decimal;

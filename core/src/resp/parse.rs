@@ -6,7 +6,7 @@ use crate::resp::args::{ArgsBuffer, Progress};
 use crate::resp::inline::inline;
 
 /// The most arguments of a command, as in Redis.
-pub const MOST_ARGUMENTS: usize = 1 << 20;
+pub const MAX_ARGUMENTS: usize = 1 << 20;
 
 /// The most arguments of a command before the login, as in Redis.
 pub const STRANGER_ARGUMENTS: usize = 10;
@@ -15,13 +15,13 @@ pub const STRANGER_ARGUMENTS: usize = 10;
 pub const STRANGER_BULK: usize = 16 << 10;
 
 /// The most bytes of an argument, as in Redis (`proto-max-bulk-len`).
-const MOST_BULK: usize = 512 << 20;
+const MAX_BULK: usize = 512 << 20;
 
 /// Bytes of the shortest argument, `$0\r\n\r\n`.
-const LEAST_BULK: usize = 6;
+const MIN_BULK: usize = 6;
 
 /// The most digits of a length. All limits have fewer, and sums of lengths cannot overflow.
-const MOST_DIGITS: usize = 10;
+const MAX_DIGITS: usize = 10;
 
 /// The result of [`parse`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,26 +83,26 @@ impl fmt::Display for ParseError {
     }
 }
 
-/// Parses the command at the start of `bytes`, of at most `most` bytes. After an error, answer with
+/// Parses the command at the start of `bytes`, of at most `max` bytes. After an error, answer with
 /// it and close the connection.
 #[inline]
-pub fn parse(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parsed, ParseError> {
+pub fn parse(bytes: &[u8], args: &mut ArgsBuffer, max: usize) -> Result<Parsed, ParseError> {
     args.clear();
-    parse_more(bytes, args, most)
+    parse_more(bytes, args, max)
 }
 
 /// Like [`parse`], but continues after [`Parsed::Incomplete`], so that each byte is parsed only
 /// once. `args` must be the same, and `bytes` must begin with the same bytes, though they may have
 /// moved. After a complete command, clear `args` or use [`parse`].
-pub fn parse_more(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parsed, ParseError> {
+pub fn parse_more(bytes: &[u8], args: &mut ArgsBuffer, max: usize) -> Result<Parsed, ParseError> {
     let mut progress = args.progress;
     if progress.remaining == 0 {
         let Some((remaining @ 1.., at)) = short_length(bytes, 0, b'*') else {
-            return parse_first(bytes, args, most);
+            return parse_first(bytes, args, max);
         };
         progress = Progress { at, remaining };
     }
-    bulks(bytes, args, most, progress)
+    bulks(bytes, args, max, progress)
 }
 
 /// Checks the lengths that the command at the start of `bytes` has declared so far, for a client
@@ -128,7 +128,7 @@ pub fn check_stranger(bytes: &[u8]) -> Result<(), ParseError> {
 
 /// Parses a command that does not begin with a short array length.
 #[cold]
-fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parsed, ParseError> {
+fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, max: usize) -> Result<Parsed, ParseError> {
     match bytes.first() {
         None => return Ok(Parsed::Incomplete { at_least: 1 }),
         Some(b'*') => {}
@@ -136,8 +136,8 @@ fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parse
     }
     match length(bytes, 1) {
         Length::Number(0, used) | Length::Negative(used) => Ok(Parsed::Command { used }),
-        Length::Number(count, at) if count <= MOST_ARGUMENTS as u64 => {
-            bulks(bytes, args, most, Progress { at, remaining: count as usize })
+        Length::Number(count, at) if count <= MAX_ARGUMENTS as u64 => {
+            bulks(bytes, args, max, Progress { at, remaining: count as usize })
         }
         Length::Incomplete => Ok(Parsed::Incomplete { at_least: bytes.len() + 1 }),
         Length::Number(..) | Length::Invalid => Err(ParseError::MultibulkLength),
@@ -149,18 +149,18 @@ fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parse
 fn bulks(
     bytes: &[u8],
     args: &mut ArgsBuffer,
-    most: usize,
+    max: usize,
     progress: Progress,
 ) -> Result<Parsed, ParseError> {
     // Offsets are stored in 32 bits.
-    let most = most.min(u32::MAX as usize);
+    let max = max.min(u32::MAX as usize);
     let Progress { mut at, mut remaining } = progress;
     while remaining > 0 {
         // The least number of bytes after this argument.
-        let rest = LEAST_BULK * (remaining - 1);
+        let rest = MIN_BULK * (remaining - 1);
         let (start, end) = match short_length(bytes, at, b'$') {
-            Some((length, start)) if start + length + 2 + rest <= most => (start, start + length),
-            _ => match header(bytes, at, rest, most)? {
+            Some((length, start)) if start + length + 2 + rest <= max => (start, start + length),
+            _ => match header(bytes, at, rest, max)? {
                 Ok(range) => range,
                 Err(at_least) => return Ok(suspend(args, at, remaining, at_least)),
             },
@@ -193,23 +193,23 @@ fn header(
     bytes: &[u8],
     at: usize,
     rest: usize,
-    most: usize,
+    max: usize,
 ) -> Result<Result<(usize, usize), usize>, ParseError> {
-    let least = at + LEAST_BULK + rest;
-    if least > most {
+    let min = at + MIN_BULK + rest;
+    if min > max {
         return Err(ParseError::BulkLength);
     }
     match bytes.get(at) {
         Some(b'$') => {}
         Some(&byte) => return Err(ParseError::ExpectedBulk(byte)),
-        None => return Ok(Err(least)),
+        None => return Ok(Err(min)),
     }
     match length(bytes, at + 1) {
-        Length::Number(length, next) if length <= MOST_BULK as u64 => {
+        Length::Number(length, next) if length <= MAX_BULK as u64 => {
             let end = next + length as usize;
-            if end + 2 + rest > most { Err(ParseError::BulkLength) } else { Ok(Ok((next, end))) }
+            if end + 2 + rest > max { Err(ParseError::BulkLength) } else { Ok(Ok((next, end))) }
         }
-        Length::Incomplete => Ok(Err(least.max(bytes.len() + 1))),
+        Length::Incomplete => Ok(Err(min.max(bytes.len() + 1))),
         _ => Err(ParseError::BulkLength),
     }
 }
@@ -259,13 +259,13 @@ pub(super) fn length(bytes: &[u8], start: usize) -> Length {
     let mut number = 0_u64;
     loop {
         let Some(&byte) = bytes.get(at) else {
-            return if at - first > MOST_DIGITS { Length::Invalid } else { Length::Incomplete };
+            return if at - first > MAX_DIGITS { Length::Invalid } else { Length::Incomplete };
         };
         let digit = byte.wrapping_sub(b'0');
         if digit > 9 {
             break;
         }
-        if at - first >= MOST_DIGITS {
+        if at - first >= MAX_DIGITS {
             return Length::Invalid;
         }
         number = number * 10 + u64::from(digit);

@@ -5,7 +5,7 @@ use core::fmt::{self, Write as _};
 use core::ops::{Deref, DerefMut};
 
 /// Spare bytes behind a long string, so that its reply can become a frame without a copy.
-const FRAME_ROOM: usize = 128;
+const FRAME_HEADROOM: usize = 128;
 
 /// The protocol version of a client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,21 +26,21 @@ impl Proto {
     }
 }
 
-/// Encodes an answer into a buffer, or discards it. All replicas apply the same entry, but only one
+/// Encodes a reply into a buffer, or discards it. All replicas apply the same entry, but only one
 /// has to answer the client.
 ///
-/// A short command can ask for a huge answer. So a reply has a bound ([`Reply::within`]), which
+/// A short command can ask for a huge reply. So a reply has a bound ([`Reply::within`]), which
 /// holds for all that is written through `Reply::bounded`.
 #[derive(Debug)]
 pub struct Reply<'a> {
     out: Option<&'a mut Vec<u8>>,
     proto: Proto,
     /// The bound, and the length of the buffer at which it is reached.
-    most: usize,
+    max: usize,
     end: usize,
     /// That length while the bound holds, and the highest number otherwise.
     stop: usize,
-    /// The buffer, once the answer has outgrown the bound. The rest of the answer is discarded.
+    /// The buffer, once the reply has outgrown the bound. The rest of the reply is discarded.
     outgrown: Option<&'a mut Vec<u8>>,
 }
 
@@ -48,8 +48,8 @@ pub struct Reply<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bound {
     proto: Proto,
-    most: usize,
-    /// 0 if the bound is used up, and `None` if the answer is discarded.
+    max: usize,
+    /// 0 if the bound is used up, and `None` if the reply is discarded.
     left: Option<usize>,
 }
 
@@ -58,7 +58,7 @@ impl Bound {
     pub(crate) fn resume(self, out: &mut Vec<u8>) -> Reply<'_> {
         let Some(left) = self.left else { return Reply::nowhere() };
         let end = if left == 0 { 0 } else { out.len().saturating_add(left) };
-        Reply { most: self.most, end, ..Reply::new(out, self.proto) }
+        Reply { max: self.max, end, ..Reply::new(out, self.proto) }
     }
 
     /// The bytes that the reply may still take.
@@ -76,13 +76,13 @@ impl Bound {
 pub(crate) struct Bounded<'a>(Reply<'a>);
 
 impl<'a> Bounded<'a> {
-    /// Appends an answer of about `most` bytes to `out`.
+    /// Appends a reply of about `max` bytes to `out`.
     #[inline]
-    pub(crate) fn new(out: &'a mut Vec<u8>, proto: Proto, most: usize) -> Self {
-        Self(Reply::new(out, proto).within(most))
+    pub(crate) fn new(out: &'a mut Vec<u8>, proto: Proto, max: usize) -> Self {
+        Self(Reply::new(out, proto).within(max))
     }
 
-    /// Discards the answer.
+    /// Discards the reply.
     #[inline]
     pub(crate) fn nowhere() -> Self {
         Self(Reply::nowhere())
@@ -106,34 +106,34 @@ impl DerefMut for Bounded<'_> {
 }
 
 impl<'a> Reply<'a> {
-    /// The start of the error for an answer that outgrows its bound.
+    /// The start of the error for a reply that outgrows its bound.
     pub(crate) const TOO_LONG: &'static str = "ERR the answer would have more than";
 
-    /// Whether an encoded answer is that error.
-    pub(crate) fn is_too_long(answer: &[u8]) -> bool {
-        answer.strip_prefix(b"-").is_some_and(|text| text.starts_with(Self::TOO_LONG.as_bytes()))
+    /// Whether an encoded reply is that error.
+    pub(crate) fn is_too_long(reply: &[u8]) -> bool {
+        reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(Self::TOO_LONG.as_bytes()))
     }
 
-    /// Appends the answer to `out`.
+    /// Appends the reply to `out`.
     #[inline]
     pub fn new(out: &'a mut Vec<u8>, proto: Proto) -> Self {
         Self { out: Some(out), proto, ..Self::nowhere() }
     }
 
-    /// Discards the answer.
+    /// Discards the reply.
     #[inline]
     pub fn nowhere() -> Self {
-        let most = usize::MAX;
+        let max = usize::MAX;
         let end = usize::MAX;
         let stop = usize::MAX;
-        Self { out: None, proto: Proto::Resp2, most, end, stop, outgrown: None }
+        Self { out: None, proto: Proto::Resp2, max, end, stop, outgrown: None }
     }
 
-    /// Sets the bound: about `most` bytes from here on.
+    /// Sets the bound: about `max` bytes from here on.
     #[inline]
     #[must_use]
-    pub fn within(self, most: usize) -> Self {
-        Self { most, end: self.bytes_len().saturating_add(most), ..self }
+    pub fn within(self, max: usize) -> Self {
+        Self { max, end: self.bytes_len().saturating_add(max), ..self }
     }
 
     /// All that its buffer holds.
@@ -142,17 +142,17 @@ impl<'a> Reply<'a> {
     }
 
     /// The bound in bytes.
-    pub(crate) fn most(&self) -> usize {
-        self.most
+    pub(crate) fn max(&self) -> usize {
+        self.max
     }
 
     /// What is left of the bound.
     pub(crate) fn bound(&self) -> Bound {
         let left = self.end.saturating_sub(self.bytes_len()).max(usize::from(!self.is_spent()));
-        Bound { proto: self.proto, most: self.most, left: self.out.is_some().then_some(left) }
+        Bound { proto: self.proto, max: self.max, left: self.out.is_some().then_some(left) }
     }
 
-    /// Lets `write` give an answer. If that outgrows the bound, an error takes its place. So
+    /// Lets `write` give a reply. If that outgrows the bound, an error takes its place. So
     /// `write` must change nothing: the error says that the command has failed.
     #[inline(always)]
     pub(crate) fn bounded<R: Default>(&mut self, write: impl FnOnce(&mut Self) -> R) -> R {
@@ -174,27 +174,27 @@ impl<'a> Reply<'a> {
         out.shrink_to(2 * start);
         self.out = Some(out);
         self.end = 0;
-        let most = Size(self.most);
-        self.error_format(format_args!("{} {most}", Self::TOO_LONG));
+        let max = Size(self.max);
+        self.error_format(format_args!("{} {max}", Self::TOO_LONG));
     }
 
-    /// Whether the answer has outgrown the bound. A long loop can stop then.
+    /// Whether the reply has outgrown the bound. A long loop can stop then.
     #[inline]
     pub fn is_full(&self) -> bool {
         self.outgrown.is_some()
     }
 
-    /// Whether an earlier part of the answer has outgrown the bound, and so used it up.
+    /// Whether an earlier part of the reply has outgrown the bound, and so used it up.
     pub(crate) fn is_spent(&self) -> bool {
         self.end == 0
     }
 
-    /// Notes that the parts of the answer so far have used up the bound.
+    /// Notes that the parts of the reply so far have used up the bound.
     pub(crate) fn spend(&mut self) {
         self.end = 0;
     }
 
-    /// Announces `bytes` more bytes. Returns whether they are written: the answer is neither
+    /// Announces `bytes` more bytes. Returns whether they are written: the reply is neither
     /// discarded, nor would it outgrow the bound.
     #[inline]
     pub(crate) fn takes(&mut self, bytes: usize) -> bool {
@@ -219,18 +219,18 @@ impl<'a> Reply<'a> {
         (bytes, result)
     }
 
-    /// The protocol version of the answer.
+    /// The protocol version of the reply.
     pub fn proto(&self) -> Proto {
         self.proto
     }
 
-    /// Whether the answer is discarded, so that it need not be computed.
+    /// Whether the reply is discarded, so that it need not be computed.
     #[inline]
     pub(crate) fn is_nowhere(&self) -> bool {
         self.out.is_none()
     }
 
-    /// Bytes in the buffer; 0 if the answer is discarded.
+    /// Bytes in the buffer; 0 if the reply is discarded.
     #[inline]
     pub fn bytes_len(&self) -> usize {
         self.out.as_ref().map_or(0, |out| out.len())
@@ -312,13 +312,13 @@ impl<'a> Reply<'a> {
         }
     }
 
-    /// A bulk string of `length` bytes from several pieces.
-    pub(crate) fn bulk_pieces<'p>(
+    /// A bulk string of `length` bytes from several chunks.
+    pub(crate) fn bulk_chunks<'p>(
         &mut self,
         length: usize,
-        pieces: impl Iterator<Item = &'p [u8]>,
+        chunks: impl Iterator<Item = &'p [u8]>,
     ) {
-        self.bulk_of(length, |out| pieces.for_each(|piece| out.extend_from_slice(piece)));
+        self.bulk_of(length, |out| chunks.for_each(|chunk| out.extend_from_slice(chunk)));
     }
 
     /// A bulk string of `length` bytes, which `put` appends.
@@ -326,7 +326,7 @@ impl<'a> Reply<'a> {
         self.takes(length);
         self.unsigned(b'$', length as u64);
         let Some(out) = &mut self.out else { return };
-        out.reserve(length + 2 + FRAME_ROOM);
+        out.reserve(length + 2 + FRAME_HEADROOM);
         let start = out.len();
         put(out);
         assert_eq!(out.len() - start, length, "the pieces have the given length");
@@ -533,7 +533,7 @@ mod tests {
 
     use super::*;
 
-    /// Checks an answer in both protocol versions.
+    /// Checks a reply in both protocol versions.
     fn check(write: impl Fn(&mut Reply<'_>), resp2: &[u8], resp3: &[u8]) {
         for (proto, wanted) in [(Proto::Resp2, resp2), (Proto::Resp3, resp3)] {
             let mut out = Vec::new();
@@ -575,7 +575,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_replaces_an_answer_that_outgrows_the_bound() {
+    fn an_error_replaces_a_reply_that_outgrows_the_bound() {
         let mut out = b"+before\r\n".to_vec();
         let mut reply = Reply::new(&mut out, Proto::Resp2).within(20);
         reply.bounded(|reply| reply.bulk(b"fits"));

@@ -1,4 +1,4 @@
-//! Commands and answers that arrive whole, in pieces, or damaged.
+//! Commands and answers that arrive whole, in chunks, or damaged.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec;
@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::resp::{ArgsBuffer, ParseError, Parsed, Proto, Reply, Value, decode, parse, parse_more};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 
-const MOST: usize = 64 << 20;
+const MAX: usize = 64 << 20;
 
 /// The result of a stream: its commands, and how it ended.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,8 +18,8 @@ struct Stream {
     rest: usize,
 }
 
-/// Parses a stream that arrives in pieces, whose lengths `cuts` returns.
-fn stream(bytes: &[u8], cuts: &mut dyn FnMut() -> usize, most: usize) -> Stream {
+/// Parses a stream that arrives in chunks, whose lengths `cuts` returns.
+fn stream(bytes: &[u8], cuts: &mut dyn FnMut() -> usize, max: usize) -> Stream {
     let mut args = ArgsBuffer::default();
     let mut found = Stream { commands: Vec::new(), error: None, rest: 0 };
     let mut from = 0;
@@ -29,7 +29,7 @@ fn stream(bytes: &[u8], cuts: &mut dyn FnMut() -> usize, most: usize) -> Stream 
         to = (to + cuts().max(1)).min(bytes.len());
         // At the end of the stream, the rest is parsed once more.
         while to > from && (to - from >= wanted || to == bytes.len()) {
-            match parse_more(&bytes[from..to], &mut args, most) {
+            match parse_more(&bytes[from..to], &mut args, max) {
                 Ok(Parsed::Command { used }) => {
                     assert!(
                         used > 0 && used <= to - from,
@@ -58,8 +58,8 @@ fn stream(bytes: &[u8], cuts: &mut dyn FnMut() -> usize, most: usize) -> Stream 
 }
 
 fn check(bytes: &[u8], wanted: &[&[&str]], end: &str) {
-    let whole = stream(bytes, &mut || bytes.len(), MOST);
-    let single = stream(bytes, &mut || 1, MOST);
+    let whole = stream(bytes, &mut || bytes.len(), MAX);
+    let single = stream(bytes, &mut || 1, MAX);
     assert_eq!(whole, single, "{}", bytes.escape_ascii());
     let found: Vec<Vec<String>> = (whole.commands.iter())
         .map(|command| command.iter().map(|part| part.escape_ascii().to_string()).collect())
@@ -148,10 +148,10 @@ fn errors_match_redis() {
 fn malicious_streams_fail_without_using_memory() {
     let nested = b"*1\r\n".repeat(100_000);
     let mut args = ArgsBuffer::default();
-    assert_eq!(parse(&nested, &mut args, MOST), Err(ParseError::ExpectedBulk(b'*')));
+    assert_eq!(parse(&nested, &mut args, MAX), Err(ParseError::ExpectedBulk(b'*')));
     let line = vec![b'a'; (64 << 10) + 1];
-    assert_eq!(parse(&line, &mut args, MOST), Err(ParseError::InlineTooBig));
-    assert_eq!(stream(&line, &mut || 1000, MOST).error, Some(ParseError::InlineTooBig));
+    assert_eq!(parse(&line, &mut args, MAX), Err(ParseError::InlineTooBig));
+    assert_eq!(stream(&line, &mut || 1000, MAX).error, Some(ParseError::InlineTooBig));
     // A command that must exceed the limit is rejected early.
     assert_eq!(parse(b"*1048576\r\n", &mut args, 1 << 20), Err(ParseError::BulkLength));
     assert_eq!(parse(b"*2\r\n$1000\r\n", &mut args, 1000), Err(ParseError::BulkLength));
@@ -160,73 +160,73 @@ fn malicious_streams_fail_without_using_memory() {
 #[test]
 fn the_missing_bytes_of_a_large_command_are_known() {
     let mut args = ArgsBuffer::default();
-    let found = parse(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000\r\nx", &mut args, MOST);
+    let found = parse(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000\r\nx", &mut args, MAX);
     let header = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000\r\n".len();
     assert_eq!(found, Ok(Parsed::Incomplete { at_least: header + 1000 + 2 }));
-    let found = parse(b"*3\r\n", &mut args, MOST);
+    let found = parse(b"*3\r\n", &mut args, MAX);
     assert_eq!(found, Ok(Parsed::Incomplete { at_least: 4 + 3 * 6 }));
 }
 
 /// A pipeline of random commands.
-fn pipeline(chance: &mut Chance) -> Vec<u8> {
+fn pipeline(rng: &mut Rng) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for _ in 0..chance.between(1, 8) {
-        if chance.chance(1, 4) {
+    for _ in 0..rng.between(1, 8) {
+        if rng.chance(1, 4) {
             bytes.extend_from_slice(
-                [&b"PING\r\n"[..], b"\r\n", b"set k \"v w\"\n"][chance.up_to(2) as usize],
+                [&b"PING\r\n"[..], b"\r\n", b"set k \"v w\"\n"][rng.up_to(2) as usize],
             );
             continue;
         }
         let mut reply = Reply::new(&mut bytes, Proto::Resp2);
-        let count = chance.up_to(5) as usize;
+        let count = rng.up_to(5) as usize;
         reply.array(count);
         for _ in 0..count {
-            let argument: Vec<u8> = (0..chance.up_to(40)).map(|_| chance.bits() as u8).collect();
+            let argument: Vec<u8> = (0..rng.up_to(40)).map(|_| rng.bits() as u8).collect();
             reply.bulk(&argument);
         }
     }
     bytes
 }
 
-fn damage(bytes: &mut Vec<u8>, chance: &mut Chance) {
-    for _ in 0..chance.up_to(3) {
-        let at = chance.up_to(bytes.len() as u64 - 1) as usize;
-        match chance.up_to(3) {
-            0 => bytes[at] = chance.bits() as u8,
-            1 => bytes[at] = b"*$\r\n0123456789-\"'"[chance.up_to(16) as usize],
+fn damage(bytes: &mut Vec<u8>, rng: &mut Rng) {
+    for _ in 0..rng.up_to(3) {
+        let at = rng.up_to(bytes.len() as u64 - 1) as usize;
+        match rng.up_to(3) {
+            0 => bytes[at] = rng.bits() as u8,
+            1 => bytes[at] = b"*$\r\n0123456789-\"'"[rng.up_to(16) as usize],
             2 if bytes.len() > 1 => drop(bytes.remove(at)),
-            _ => bytes.insert(at, b"*$\r\n-9\""[chance.up_to(6) as usize]),
+            _ => bytes.insert(at, b"*$\r\n-9\""[rng.up_to(6) as usize]),
         }
     }
 }
 
 #[test]
-fn the_pieces_of_a_stream_do_not_change_its_commands() {
+fn the_chunks_of_a_stream_do_not_change_its_commands() {
     for seed in 0..2_000 {
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
-        let mut bytes = pipeline(&mut chance);
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
+        let mut bytes = pipeline(&mut rng);
         if seed % 2 == 1 {
-            damage(&mut bytes, &mut chance);
+            damage(&mut bytes, &mut rng);
         }
         // Sometimes a small limit, so that commands exceed it.
-        let most = if chance.chance(1, 4) { 100 } else { 4_000 };
-        let whole = stream(&bytes, &mut || bytes.len(), most);
-        let pieces = stream(&bytes, &mut || chance.up_to(20) as usize, most);
-        assert_eq!(whole, pieces, "seed {seed}: {}", bytes.escape_ascii());
-        if seed % 2 == 0 && most > 100 {
+        let max = if rng.chance(1, 4) { 100 } else { 4_000 };
+        let whole = stream(&bytes, &mut || bytes.len(), max);
+        let chunks = stream(&bytes, &mut || rng.up_to(20) as usize, max);
+        assert_eq!(whole, chunks, "seed {seed}: {}", bytes.escape_ascii());
+        if seed % 2 == 0 && max > 100 {
             assert_eq!((whole.error, whole.rest), (None, 0), "seed {seed}: nothing was damaged");
         }
     }
 }
 
 #[test]
-fn a_part_of_an_answer_is_incomplete() {
+fn a_part_of_a_reply_is_incomplete() {
     for seed in 0..2_000 {
-        let mut chance = Chance::new(Seed::from_number(seed), 1);
+        let mut rng = Rng::new(Seed::from_number(seed), 1);
         let mut bytes = Vec::new();
-        for _ in 0..chance.between(1, 30) {
-            bytes.push(b"*$%~>+-:_#,(=!\r\n012345678ab"[chance.up_to(25) as usize]);
-            if chance.chance(1, 3) {
+        for _ in 0..rng.between(1, 30) {
+            bytes.push(b"*$%~>+-:_#,(=!\r\n012345678ab"[rng.up_to(25) as usize]);
+            if rng.chance(1, 3) {
                 bytes.extend_from_slice(b"\r\n");
             }
         }
@@ -280,7 +280,7 @@ fn answers_decode_to_the_encoded_values() {
 }
 
 #[test]
-fn the_depth_of_answers_is_limited() {
+fn the_depth_of_replies_is_limited() {
     assert!(matches!(decode(&[b"*1\r\n".repeat(32), b":1\r\n".to_vec()].concat()), Ok(Some(_))));
     assert_eq!(decode(&b"*1\r\n".repeat(33)), Err(Malformed));
     assert_eq!(decode(&b"*1\r\n".repeat(100_000)), Err(Malformed));

@@ -12,7 +12,7 @@ use crate::ids::{NodeId, PartitionId};
 /// Transactions across partitions in a minute, from which on their prefix is worth colocating.
 const MANY_CROSSINGS: u64 = 300;
 /// The most prefixes in one piece of advice.
-const MOST_ADVISED: usize = 3;
+const MAX_ADVISED: usize = 3;
 
 impl Ring {
     /// The partitions with keys that have fewer replicas on running nodes than they should. A node
@@ -85,7 +85,7 @@ impl Ring {
         let mut named = Vec::new();
         let mut total = 0_u64;
         for (prefix, count) in busy {
-            if let Some(longer) = list.covering(prefix).filter(|_| named.len() < MOST_ADVISED) {
+            if let Some(longer) = list.covering(prefix).filter(|_| named.len() < MAX_ADVISED) {
                 list = longer;
                 total = total.saturating_add(count);
                 named.push(format!("`{prefix}`"));

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::colocate::COLOCATE;
 use super::migration::MIGRATION;
 use super::virtual_nodes::VIRTUAL_NODES;
-use super::{Ack, Failure, Kind, Level, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
+use super::{Ack, Failure, Kind, Level, MAX_COPIES, Member, NodeRole, Ring, Row, State, Step};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::SLOTS;
 use crate::quorum::same_nodes;
@@ -82,9 +82,9 @@ pub enum Setting {
 impl Setting {
     /// Reads a setting as operators write it. `Err` says what is wrong.
     pub fn parse(name: &str, value: &str) -> Result<Self, String> {
-        let number = |most: u32| {
-            let number = value.parse().ok().filter(|number| (1..=most).contains(number));
-            number.ok_or_else(|| format!("{name} must be a number from 1 to {most}"))
+        let number = |max: u32| {
+            let number = value.parse().ok().filter(|number| (1..=max).contains(number));
+            number.ok_or_else(|| format!("{name} must be a number from 1 to {max}"))
         };
         let keyspace = name.strip_prefix("ack.").and_then(|number| number.parse().ok());
         if let Some(keyspace) = keyspace.filter(|number| *number < KEYSPACES) {
@@ -102,7 +102,7 @@ impl Setting {
         }
         Ok(match name {
             "factor" if value == "auto" => Self::Factor(None),
-            "factor" => Self::Factor(Some(number(MOST_COPIES as u32)? as usize)),
+            "factor" => Self::Factor(Some(number(MAX_COPIES as u32)? as usize)),
             "grace-s" => Self::GraceS(number(1_000_000_000)?),
             "leaders-zone" => Self::LeadersZone((value != "any").then(|| value.into())),
             "move-mb" => Self::MoveMb(number(1_000_000)?),
@@ -189,8 +189,8 @@ impl Ring {
                 if count != self.partitioning.partitions()
                     && self.next_partitioning(count).is_none() =>
             {
-                let most = PartitionId::MOST.0;
-                return Err(format!("partitions: a cluster can create only {most} in its life"));
+                let max = PartitionId::MAX.0;
+                return Err(format!("partitions: a cluster can create only {max} in its life"));
             }
             Setting::Ack(_, Ack::Reachable) if self.level < Level::RELEASE_0_8 => {
                 return Err("the ack level reachable needs `ring upgrade`; until then, local has \

@@ -20,11 +20,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::eventual::Eventual;
-use super::reshard::{GivenUp, MOST_DOUBLINGS};
+use super::reshard::{GivenUp, MAX_DOUBLINGS};
 use super::rows::Rows;
 use super::virtual_nodes::VirtualNodes;
 use super::{
-    Ack, Change, Closing, Failure, Level, MOST_COPIES, Member, Migration, NodeRole, Participant,
+    Ack, Change, Closing, Failure, Level, MAX_COPIES, Member, Migration, NodeRole, Participant,
     Phase, Reshard, Ring, Row, Settings, State, Step, ZONE_BYTES,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
@@ -358,7 +358,7 @@ fn put_nodes(bytes: &mut Vec<u8>, nodes: &[NodeId]) {
 }
 
 fn put_node(bytes: &mut Vec<u8>, node: NodeId) {
-    const { assert!(NodeId::MOST.0 <= u16::MAX as u32) };
+    const { assert!(NodeId::MAX.0 <= u16::MAX as u32) };
     put_u16(bytes, node.0 as u16);
 }
 
@@ -449,7 +449,7 @@ fn take_reshard(reader: &mut Reader<'_>) -> Result<Reshard, Malformed> {
     let phase = take_one_of(reader, &Phase::ALL)?;
     let since = Epoch(reader.u64()?);
     let failures = reader.u8()?;
-    require(failures <= MOST_DOUBLINGS).map(|()| Reshard { to, phase, since, failures })
+    require(failures <= MAX_DOUBLINGS).map(|()| Reshard { to, phase, since, failures })
 }
 
 fn take_option<T>(
@@ -473,7 +473,7 @@ fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
     let grace_s = reader.u32()?;
     let move_mb = reader.u32()?;
     let leaders_zone = take_option(reader, take_zone)?;
-    require(factor <= MOST_COPIES && move_mb > 0 && partitions <= SLOTS.into())?;
+    require(factor <= MAX_COPIES && move_mb > 0 && partitions <= SLOTS.into())?;
     let partitions = (partitions > 0).then_some(partitions);
     let factor = (factor > 0).then_some(factor);
     let mut ack = [Ack::Majority; _];
@@ -497,7 +497,7 @@ fn take_target(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Malformed> {
 
 #[inline]
 fn is_target(nodes: &[NodeId]) -> bool {
-    (1..=MOST_COPIES).contains(&nodes.len())
+    (1..=MAX_COPIES).contains(&nodes.len())
         && (1..nodes.len()).all(|at| !nodes[..at].contains(&nodes[at]))
 }
 

@@ -41,8 +41,8 @@ impl Ring {
         let present = self.partitioning;
         let has_ids = self.next_partitioning(present.partitions()).is_some();
         if present.colocating(list) != present && !has_ids {
-            let most = PartitionId::MOST.0;
-            return Err(format!("a cluster can create only {most} partitions in its life"));
+            let max = PartitionId::MAX.0;
+            return Err(format!("a cluster can create only {max} partitions in its life"));
         }
         self.colocation = list;
         self.given_up = None;

@@ -40,8 +40,8 @@ impl Ring {
                 }
                 let fits = |member: &&Member| {
                     let node = member.node;
-                    let has_room = row.has(node) || space.takes_replica(node, 0);
-                    let stores = member.role != NodeRole::Gateway && has_room;
+                    let has_headroom = row.has(node) || space.takes_replica(node, 0);
+                    let stores = member.role != NodeRole::Gateway && has_headroom;
                     !target.contains(&node)
                         && !silent.nodes.contains(&node)
                         && (stores || id == PartitionId::RING)

@@ -110,8 +110,8 @@ impl Ring {
                 Err("a migration is unfinished: set the kind after its cutover".into())
             }
             None if !has_ids => {
-                let most = PartitionId::MOST.0;
-                Err(format!("partitions: a cluster can create only {most} in its life"))
+                let max = PartitionId::MAX.0;
+                Err(format!("partitions: a cluster can create only {max} in its life"))
             }
             None => Ok(true),
         }

@@ -1,7 +1,7 @@
 //! The ring: the members of the cluster, and the nodes that should hold each partition.
 //!
 //! Partition 0 keeps the ring, and every engine has a copy. The ring decides no majority: only the
-//! log of a partition says who votes in it. So an old ring costs a detour, never a wrong answer.
+//! log of a partition says who votes in it. So an old ring costs a detour, never a wrong reply.
 //!
 //! **Invariant: the row of a consensus partition names every node that this or an earlier ring has
 //! made a member, until a committed configuration has removed that node.**
@@ -47,7 +47,7 @@ use rows::Rows;
 use virtual_nodes::VirtualNodes;
 
 /// The highest replication factor.
-pub const MOST_COPIES: usize = 15;
+pub const MAX_COPIES: usize = 15;
 /// The longest name of a zone, in bytes.
 pub const ZONE_BYTES: usize = 64;
 /// The zone of a node that should lead. It counts while no [`Settings::leaders_zone`] is set.
@@ -153,7 +153,7 @@ pub struct Settings {
 /// When a write is answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Ack {
-    /// Once the leader has it on disk, if its answer is always OK. It may be lost with the leader.
+    /// Once the leader has it on disk, if its reply is always OK. It may be lost with the leader.
     /// So WAIT answers 0 on such a connection once any leader has changed. Other writes wait for a
     /// majority.
     Local,

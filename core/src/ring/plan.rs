@@ -241,9 +241,9 @@ impl Ring {
             let useless = !self.are_in(row.target) || row.target.len() != target.len();
             let possible = silent.allows(*row, target, self.is_eventual(*id));
             let takes = |node| space.takes_replica(node, traffic.arriving(node));
-            let has_room = *id == PartitionId::RING || newcomers(*row, target).all(takes);
+            let has_headroom = *id == PartitionId::RING || newcomers(*row, target).all(takes);
             let may_turn = row.reached || awaits_any(*row, absent);
-            let free = may_turn && possible && has_room && traffic.fits(*row, target);
+            let free = may_turn && possible && has_headroom && traffic.fits(*row, target);
             let starts = free || (row.is_moving() && useless);
             if starts {
                 traffic.add(*row, target);
@@ -293,9 +293,9 @@ impl Ring {
         let present = self.rows.at(0).target;
         let count = if self.members_in().count() >= LARGE_CLUSTER { 5 } else { 3 };
         // It decides transactions, so it must survive as many failures as their partitions.
-        let least = if self.level >= Level::RELEASE_0_3 { self.consensus_factor() } else { 0 };
+        let min = if self.level >= Level::RELEASE_0_3 { self.consensus_factor() } else { 0 };
         let mut chosen: Vec<&Member> = Vec::new();
-        for _ in 0..least.max(count) {
+        for _ in 0..min.max(count) {
             let rank = |member: &&Member| {
                 let new = !present.contains(&member.node);
                 let beside = chosen.iter().filter(|other| other.zone == member.zone).count();

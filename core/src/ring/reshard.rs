@@ -15,11 +15,11 @@ use crate::time::Span;
 
 /// With `partitions auto`: the fewest partitions, and the fewest that a node leads after a
 /// resharding.
-const LEAST_PARTITIONS: u32 = 16;
-const LEAST_LED: u32 = 5;
+const MIN_PARTITIONS: u32 = 16;
+const MIN_LED: u32 = 5;
 /// The limit of the first pause, and how often it may double.
 const FIRST_PAUSE: Span = Span::millis(2_000);
-pub(super) const MOST_DOUBLINGS: u8 = 3;
+pub(super) const MAX_DOUBLINGS: u8 = 3;
 
 /// A change of the number of partitions that is under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Reshard {
 pub enum Phase {
     /// The old partitions serve, and copy their keys to the new ones.
     Copying,
-    /// Engines hold new commands back, and wait for the answers to earlier ones.
+    /// Engines hold new commands back, and wait for the replies to earlier ones.
     Pausing,
     /// The old partitions refuse all commands, and copy the last changes.
     Sealing,
@@ -74,7 +74,7 @@ pub(super) struct GivenUp {
 impl GivenUp {
     /// What an operator should know.
     pub(super) fn note(self) -> String {
-        let seconds = Span(FIRST_PAUSE.0 << MOST_DOUBLINGS).as_millis() / 1_000;
+        let seconds = Span(FIRST_PAUSE.0 << MAX_DOUBLINGS).as_millis() / 1_000;
         format!(
             "the resharding to {} partitions gave up, because partition {} did not copy its last \
              changes within {seconds} s: set partitions again while all nodes are up and clients \
@@ -101,7 +101,7 @@ impl Reshard {
 
     /// Whether this is the last try. It goes on without the nodes that do not pause in time.
     pub fn is_overdue(&self) -> bool {
-        self.failures == MOST_DOUBLINGS
+        self.failures == MAX_DOUBLINGS
     }
 }
 
@@ -140,13 +140,12 @@ impl Ring {
         self.settings.partitions.unwrap_or_else(|| {
             let present = self.partitioning.partitions();
             let stores = self.stores().count() as u32;
-            let ample =
-                (stores * LEAST_LED).next_power_of_two().clamp(LEAST_PARTITIONS, SLOTS.into());
+            let ample = (stores * MIN_LED).next_power_of_two().clamp(MIN_PARTITIONS, SLOTS.into());
             let begun = self
                 .reshard()
                 .map(|it| it.to.partitions())
                 .filter(|it| (present..=ample).contains(it));
-            let suffices = |count: &u32| *count >= stores.max(LEAST_PARTITIONS);
+            let suffices = |count: &u32| *count >= stores.max(MIN_PARTITIONS);
             begun.into_iter().chain([present]).find(suffices).unwrap_or(ample)
         })
     }
@@ -193,7 +192,7 @@ impl Ring {
                 Some(Reshard { phase: Phase::Sealing, since, ..it })
             }
             (Step::Resume, Some(it)) => {
-                let failures = (it.failures + 1).min(MOST_DOUBLINGS);
+                let failures = (it.failures + 1).min(MAX_DOUBLINGS);
                 Some(Reshard { phase: Phase::Copying, since, failures, ..it })
             }
             (Step::Switch, Some(it)) => {

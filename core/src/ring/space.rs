@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use super::Ring;
 use super::plan::MOVES_AT_ONCE;
+use crate::headroom::{Occupancy, Resource};
 use crate::ids::NodeId;
-use crate::room::{Occupancy, Resource};
 
 /// The nodes that limit plans. The default limits none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,18 +26,18 @@ impl Space {
     /// without a room are silent or older, and limit nothing.
     pub fn new(
         ring: &Ring,
-        room_of: impl Fn(NodeId) -> Option<Occupancy>,
+        headroom_of: impl Fn(NodeId) -> Option<Occupancy>,
         will_report: impl Fn(NodeId) -> bool,
     ) -> Self {
-        let used = || ring.nodes().filter_map(&room_of).map(|room| room.used);
+        let used = || ring.nodes().filter_map(&headroom_of).map(|headroom| headroom.used);
         // Reports do not name partitions, so each one counts as the largest.
         let largest = used().map(|used| used.largest).max().unwrap_or(0);
         let all = used().map(|used| used.data).fold(0, u64::saturating_add);
         let share = all / ring.stores().count().max(1) as u64;
         let mut space = Self::default();
         for node in ring.stores().map(|member| member.node) {
-            let obstacle = |bytes| match room_of(node) {
-                Some(room) => room.lacks_for(bytes).map(|resource| (node, Some(resource))),
+            let obstacle = |bytes| match headroom_of(node) {
+                Some(headroom) => headroom.lacks_for(bytes).map(|resource| (node, Some(resource))),
                 None => will_report(node).then_some((node, None)),
             };
             let beyond = |count: usize| Some((obstacle((count as u64 + 1) * largest)?, count));

@@ -18,7 +18,7 @@ use crate::placement::DEFAULT_VIRTUAL_NODES;
 /// The name of the setting.
 pub(crate) const VIRTUAL_NODES: &str = "virtual-nodes";
 /// It limits the size of the hash ring, which each of those plans builds.
-const MOST: u16 = 1_024;
+const MAX: u16 = 1_024;
 
 /// The last change of the setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl VirtualNodes {
     pub(super) fn take(reader: &mut Reader<'_>, epoch: Epoch) -> Result<Self, Malformed> {
         let count = reader.u16()?;
         let since = Epoch(reader.u64()?);
-        let fits = (1..=MOST).contains(&count) && since <= epoch;
+        let fits = (1..=MAX).contains(&count) && since <= epoch;
         fits.then_some(Self { count, since }).ok_or(Malformed)
     }
 }
@@ -58,9 +58,9 @@ impl Ring {
         if self.level < Level::RELEASE_0_5 {
             return Err(format!("{VIRTUAL_NODES} needs `driftless ring upgrade` first"));
         }
-        let count = value.parse().ok().filter(|count| (1..=MOST).contains(count));
+        let count = value.parse().ok().filter(|count| (1..=MAX).contains(count));
         let count =
-            count.ok_or_else(|| format!("{VIRTUAL_NODES} must be a number from 1 to {MOST}"))?;
+            count.ok_or_else(|| format!("{VIRTUAL_NODES} must be a number from 1 to {MAX}"))?;
         if u32::from(count) != self.virtual_nodes() {
             self.epoch.0 += 1;
             self.virtual_nodes = Some(VirtualNodes { count, since: self.epoch });

@@ -12,7 +12,7 @@ use crate::command::{
     is_of_events,
 };
 use crate::config::PubSubScope;
-use crate::ids::{ClientId, EngineId, Life, PartitionId, Term};
+use crate::ids::{Boot, ClientId, EngineId, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
 use crate::placement::Partitioning;
@@ -36,7 +36,7 @@ pub(crate) struct Channels {
     clients: ByChannel<BTreeSet<ClientId>>,
     /// By partition of this engine.
     partitions: BTreeMap<PartitionId, Listeners>,
-    /// The answers that end with the report of their scripts, until the engine has seen that.
+    /// The replies that end with the report of their scripts, until the engine has seen that.
     pub(crate) reports: Vec<(Ticket, Vec<u8>)>,
     /// The first partition of the newest partitioning that has sent a message.
     pub(crate) newest: Option<PartitionId>,
@@ -47,7 +47,7 @@ pub(crate) struct Channels {
 #[derive(Debug, Default)]
 pub(crate) struct Listeners {
     pub(crate) engines: Subscribers<EngineId>,
-    /// Counts the changes in this life.
+    /// Counts the changes in this boot.
     pub(crate) changes: u64,
     /// The latest leader that has asked for them.
     pub(crate) term: Term,
@@ -125,18 +125,18 @@ impl Client {
             || ChannelKind::ALL.into_iter().flat_map(of).any(|asked| *asked < self.first)
     }
 
-    /// Whether it has only whole answers, and those to the subscriptions of its waiting messages.
+    /// Whether it has only whole replies, and those to the subscriptions of its waiting messages.
     pub(super) fn takes_messages(&self) -> bool {
-        !self.is_within_answer() && self.messages.behind <= self.first
+        !self.is_within_reply() && self.messages.behind <= self.first
     }
 
-    /// Whether a script or a transaction of its own has no answer yet.
+    /// Whether a script or a transaction of its own has no reply yet.
     pub(crate) fn may_have_open_script(&self) -> bool {
         let mut open = self.slots.iter().filter(|slot| slot.is_open());
         self.has_open_write() && open.any(Slot::may_publish_later)
     }
 
-    /// Whether its next answer is to PUBLISH. As in Redis, that comes before the message itself.
+    /// Whether its next reply is to PUBLISH. As in Redis, that comes before the message itself.
     fn is_publishing(&self) -> bool {
         self.slots
             .front()
@@ -144,7 +144,7 @@ impl Client {
             .is_some_and(|it| it.spec().scope == Scope::Publish)
     }
 
-    /// Sends it a push message, between two of its answers.
+    /// Sends it a push message, between two of its replies.
     pub(crate) fn push(
         &mut self,
         id: ClientId,
@@ -152,7 +152,7 @@ impl Client {
         write: impl Fn(&Connection, &mut Reply<'_>),
     ) {
         let bytes =
-            if self.is_within_answer() { &mut self.messages.waiting } else { buffers.buffer(id.0) };
+            if self.is_within_reply() { &mut self.messages.waiting } else { buffers.buffer(id.0) };
         write(&self.connection, &mut Reply::new(bytes, Proto::Resp3));
     }
 }
@@ -164,11 +164,11 @@ impl Sessions {
             && self.client(id).is_some_and(|client| client.connection.in_cluster_mode)
     }
 
-    /// Keeps an answer with a report for the next turn. Its command stays open.
+    /// Keeps a reply with a report for the next turn. Its command stays open.
     #[cold]
-    pub(crate) fn catch_report(&mut self, ticket: Ticket, answer: Vec<u8>) {
-        self.room.take(answer.len());
-        self.channels.reports.push((ticket, answer));
+    pub(crate) fn catch_report(&mut self, ticket: Ticket, reply: Vec<u8>) {
+        self.headroom.take(reply.len());
+        self.channels.reports.push((ticket, reply));
         self.urgent = true;
     }
 
@@ -187,7 +187,7 @@ impl Sessions {
         }
         names.insert(name.to_vec(), ticket.sequence);
         client.elsewhere.subscribed += bytes;
-        self.room.take(bytes);
+        self.headroom.take(bytes);
         let all = self.channels.clients.of_mut(kind);
         let clients = all.entry(name.to_vec()).or_default();
         clients.insert(ticket.client);
@@ -224,20 +224,20 @@ impl Sessions {
         }
     }
 
-    /// Sends an encoded message to one client. Once a turn has delivered `most` bytes, the client
+    /// Sends an encoded message to one client. Once a turn has delivered `max` bytes, the client
     /// is closed instead, so that it notices the loss.
     pub(crate) fn send_message(
         &mut self,
         id: ClientId,
         bytes: &[u8],
-        most: usize,
+        max: usize,
         out: &mut Outputs,
     ) {
-        let has_room = self.channels.delivered <= most;
+        let has_headroom = self.channels.delivered <= max;
         let Some(client) = self.client_mut(id).filter(|client| !client.closing) else { return };
-        if has_room {
+        if has_headroom {
             client.push(id, &mut out.replies, |_, reply| reply.raw(bytes));
-            self.room.take(bytes.len());
+            self.headroom.take(bytes.len());
             self.channels.delivered += bytes.len();
         } else {
             out.events.push(client.eviction(&out.replies));
@@ -249,9 +249,9 @@ impl Sessions {
     }
 
     /// Sends a message to the subscribed clients of this engine. A client gets it only after the
-    /// answer to its SUBSCRIBE, and not in the middle of an answer. Once a turn has delivered
-    /// `most` bytes, further subscribers are closed instead, so that they notice the loss.
-    pub(crate) fn deliver(&mut self, published: &Published<'_>, most: usize, out: &mut Outputs) {
+    /// reply to its SUBSCRIBE, and not in the middle of a reply. Once a turn has delivered
+    /// `max` bytes, further subscribers are closed instead, so that they notice the loss.
+    pub(crate) fn deliver(&mut self, published: &Published<'_>, max: usize, out: &mut Outputs) {
         let Published { shard, event, channel, message, .. } = *published;
         let is_shared = self.channels.shared.takes([channel, message]);
         let mut shared = None;
@@ -267,7 +267,7 @@ impl Sessions {
             for id in clients {
                 let client = self.clients[id.0 as usize].as_mut().expect("it has subscribed");
                 let asked = client.connection.subscriptions.of(kind)[pattern.unwrap_or(channel)];
-                // PUBLISH may count a subscription before its answer. Nothing counts for an event.
+                // PUBLISH may count a subscription before its reply. Nothing counts for an event.
                 let is_early_event = asked >= client.first && event != EventPlace::default();
                 if client.closing
                     || skips_cluster_mode && client.connection.in_cluster_mode
@@ -276,10 +276,10 @@ impl Sessions {
                     continue;
                 }
                 // One short message is no more than a modest client may get.
-                let is_modest = channel.len() + message.len() <= self.room.small()
+                let is_modest = channel.len() + message.len() <= self.headroom.small()
                     && out.replies.len(id.0) == 0
                     && client.messages.is_empty();
-                if self.channels.delivered > most && !is_modest {
+                if self.channels.delivered > max && !is_modest {
                     self.channels.evicted += 1;
                     out.events.push(client.eviction(&out.replies));
                     client.hang_up(out);
@@ -295,7 +295,7 @@ impl Sessions {
                 }
                 let own = bytes.len() + if is_shared { REFERENCE_BYTES } else { 0 };
                 self.channels.delivered += own;
-                self.room.take(own);
+                self.headroom.take(own);
                 client.messages.behind = client.messages.behind.max(asked + 1);
                 let waits = !client.takes_messages() || client.is_publishing();
                 client.put_message((bytes, shared.as_ref()), waits, &mut out.replies);
@@ -304,15 +304,15 @@ impl Sessions {
         // It counts last, so that its own size closes none of its subscribers.
         if let Some(shared) = shared {
             self.channels.delivered += shared.len();
-            self.room.take(shared.len());
+            self.headroom.take(shared.len());
         }
     }
 }
 
 impl Listeners {
     /// The number of the last change. It rises across restarts, so that a leader cannot take a late
-    /// list of an earlier life for one that includes a change of this life.
-    pub(crate) fn number(&self, life: Life) -> u64 {
-        (life.number() << 32).saturating_add(self.changes)
+    /// list of an earlier boot for one that includes a change of this boot.
+    pub(crate) fn number(&self, boot: Boot) -> u64 {
+        (boot.number() << 32).saturating_add(self.changes)
     }
 }

@@ -2,7 +2,7 @@
 //! colocate.
 //!
 //! The count is that of Misra and Gries: it keeps a few prefixes, never counts one too often, and
-//! misses at most one in [`MOST_PREFIXES`] of all transactions of a minute.
+//! misses at most one in [`MAX_PREFIXES`] of all transactions of a minute.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,7 +12,7 @@ use crate::command::Collected;
 use crate::placement::{Partitioning, shared_prefix};
 use crate::time::{Instant, Span};
 
-const MOST_PREFIXES: usize = 16;
+const MAX_PREFIXES: usize = 16;
 const MINUTE: Span = Span::millis(60_000);
 
 /// The transactions that one engine has submitted, by the prefix of their keys.
@@ -44,12 +44,12 @@ impl Crossings {
     /// The count of each prefix in this minute or the one before, whichever is higher.
     pub(crate) fn per_minute(&self, now: Instant) -> Vec<(String, u64)> {
         let recent = 2_u64.saturating_sub(minute_of(now) - self.minute) as usize;
-        let mut most: BTreeMap<&String, u64> = BTreeMap::new();
+        let mut max: BTreeMap<&String, u64> = BTreeMap::new();
         for (prefix, count) in [&self.latest, &self.earlier].into_iter().take(recent).flatten() {
-            let known = most.entry(prefix).or_default();
+            let known = max.entry(prefix).or_default();
             *known = (*known).max(*count);
         }
-        most.into_iter().map(|(prefix, count)| (prefix.clone(), count)).collect()
+        max.into_iter().map(|(prefix, count)| (prefix.clone(), count)).collect()
     }
 
     fn count(&mut self, prefix: &str, now: Instant) {
@@ -61,7 +61,7 @@ impl Crossings {
         }
         if let Some(count) = self.latest.get_mut(prefix) {
             *count += 1;
-        } else if self.latest.len() < MOST_PREFIXES {
+        } else if self.latest.len() < MAX_PREFIXES {
             self.latest.insert(prefix.into(), 1);
         } else {
             self.latest.retain(|_, count| {
@@ -92,10 +92,10 @@ mod tests {
         for number in 0..8_000 {
             let prefix = if number % 4 == 3 { "jobs:".into() } else { format!("user{number}:") };
             crossings.count(&prefix, at(1));
-            assert!(crossings.latest.len() <= MOST_PREFIXES);
+            assert!(crossings.latest.len() <= MAX_PREFIXES);
         }
-        let most = crossings.per_minute(at(1)).into_iter().max_by_key(|(_, count)| *count);
-        let (prefix, count) = most.unwrap();
+        let max = crossings.per_minute(at(1)).into_iter().max_by_key(|(_, count)| *count);
+        let (prefix, count) = max.unwrap();
         assert!(prefix == "jobs:" && (1_500..=2_000).contains(&count), "{prefix} {count}");
     }
 

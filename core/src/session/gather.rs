@@ -1,4 +1,4 @@
-//! Collects the answers to the parts of a command that was split over partitions.
+//! Collects the replies to the parts of a command that was split over partitions.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -11,12 +11,12 @@ use crate::session::retries::LOST;
 /// Begins the error of a command that has failed in some partitions. Their error follows.
 pub(crate) const PARTIAL: &[u8] = b"PARTIAL Some keys were reached and some were not: ";
 
-/// The answers to the parts of one command.
+/// The replies to the parts of one command.
 #[derive(Debug)]
 pub(crate) struct Gather {
     merge: Merge,
     proto: Proto,
-    /// The answers so far, back to back, and the range of each part.
+    /// The replies so far, back to back, and the range of each part.
     bytes: Vec<u8>,
     parts: Vec<Range<usize>>,
     /// For each key of the command, its part.
@@ -25,10 +25,10 @@ pub(crate) struct Gather {
     /// For each key of a read, the place in `order` of the first key of that name. Empty if all
     /// keys differ.
     repeats: Vec<u32>,
-    /// The bound of the answer, and whether the parts have outgrown it.
-    most: usize,
+    /// The bound of the reply, and whether the parts have outgrown it.
+    max: usize,
     outgrown: bool,
-    /// Whether the answers only follow one another, errors included.
+    /// Whether the replies only follow one another, errors included.
     is_apart: bool,
     /// Whether the engine takes the merged answer.
     pub(super) is_caught: bool,
@@ -40,7 +40,7 @@ impl Gather {
         let parts = vec![0..0; parts];
         let bytes = Vec::new();
         let repeats = Vec::new();
-        let most = usize::MAX;
+        let max = usize::MAX;
         Self {
             merge,
             proto,
@@ -49,24 +49,24 @@ impl Gather {
             order,
             missing,
             repeats,
-            most,
+            max,
             outgrown: false,
             is_apart: false,
             is_caught: false,
         }
     }
 
-    /// Bounds the answer to a read. The partitions get each key once, and `repeats` has for each
+    /// Bounds the reply to a read. The partitions get each key once, and `repeats` has for each
     /// key of the command its number among those.
-    pub(crate) fn bound(&mut self, most: usize, repeats: Vec<u32>) {
-        self.most = most;
+    pub(crate) fn bound(&mut self, max: usize, repeats: Vec<u32>) {
+        self.max = max;
         self.repeats = repeats;
     }
 
-    /// Leaves the answers unmerged, for the engine. Together they have at most `most` bytes.
-    pub(crate) fn keep_apart(&mut self, most: usize) {
+    /// Leaves the replies unmerged, for the engine. Together they have at most `max` bytes.
+    pub(crate) fn keep_apart(&mut self, max: usize) {
         assert!(self.is_caught, "a client gets one answer to a command");
-        self.most = most;
+        self.max = max;
         self.is_apart = true;
     }
 
@@ -74,7 +74,7 @@ impl Gather {
         if self.is_apart { part & !super::REREAD } else { part }
     }
 
-    /// Divides a part that has no answer yet. `shares` has a number from 0 on for each of its keys.
+    /// Divides a part that has no reply yet. `shares` has a number from 0 on for each of its keys.
     /// Returns the part of each share.
     pub(crate) fn divide(&mut self, part: u16, shares: &[u16]) -> Vec<u16> {
         let part = self.unmarked(part);
@@ -91,16 +91,16 @@ impl Gather {
         parts
     }
 
-    /// Takes the answer to a part. Returns its length.
+    /// Takes the reply to a part. Returns its length.
     pub(crate) fn add(&mut self, number: u16, write: impl FnOnce(&mut Vec<u8>)) -> usize {
         let number = self.unmarked(number);
         let part = &mut self.parts[usize::from(number)];
         assert_eq!(*part, 0..0, "a part is answered once");
         let start = self.bytes.len();
         write(&mut self.bytes);
-        self.outgrown |= self.bytes.len() > self.most;
+        self.outgrown |= self.bytes.len() > self.max;
         if self.outgrown {
-            // The answer is an error, and the missing parts may wait for this memory.
+            // The reply is an error, and the missing parts may wait for this memory.
             self.bytes = Vec::new();
         }
         *part = start..start.max(self.bytes.len());
@@ -108,7 +108,7 @@ impl Gather {
         part.len()
     }
 
-    /// Bytes of all answers.
+    /// Bytes of all replies.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -128,7 +128,7 @@ impl Gather {
         if !self.outgrown && self.repeats.is_empty() {
             return self.merge_parts(out);
         }
-        Reply::new(out, self.proto).within(self.most).bounded(|reply| {
+        Reply::new(out, self.proto).within(self.max).bounded(|reply| {
             if self.outgrown {
                 reply.takes(usize::MAX);
             } else {
@@ -147,8 +147,8 @@ impl Gather {
         let values: Vec<&[u8]> = core::iter::from_fn(|| items.next_encoded()).collect();
         // No partition has held these bytes back, and one turn may complete many such replies.
         let bytes: usize = self.repeats.iter().map(|first| values[*first as usize].len()).sum();
-        if bytes <= self.most && bytes.saturating_sub(merged.len()) > spare {
-            return reply.error(super::NO_ROOM);
+        if bytes <= self.max && bytes.saturating_sub(merged.len()) > spare {
+            return reply.error(super::NO_HEADROOM);
         }
         reply.array(self.repeats.len());
         self.repeats.iter().for_each(|first| reply.raw(values[*first as usize]));

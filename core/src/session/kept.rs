@@ -143,7 +143,7 @@ impl Client {
 impl Sessions {
     /// Keeps an open command that is about to be sent.
     pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept) {
-        self.room.take(kept.memory());
+        self.headroom.take(kept.memory());
         let client = self.client_mut(ticket.client).expect("its command is open");
         client.keeping.open += 1;
         client.keeping.bytes += kept.memory();
@@ -200,7 +200,7 @@ impl Sessions {
 
     /// Takes the reply to a kept command.
     #[inline(never)]
-    pub(super) fn answer_kept(
+    pub(super) fn reply_to_kept(
         &mut self,
         ticket: Ticket,
         reply: Vec<u8>,
@@ -211,7 +211,7 @@ impl Sessions {
         if client.settle_kept((ticket.sequence - client.first) as usize, &reply) {
             self.resending.insert(ticket.client);
         } else {
-            self.answer(ticket, buffers, closes, |out| out.extend_from_slice(&reply));
+            self.reply(ticket, buffers, closes, |out| out.extend_from_slice(&reply));
         }
         self.lost = reply;
     }

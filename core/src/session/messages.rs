@@ -43,10 +43,10 @@ struct Claim {
 /// The messages that a client has not been sent yet.
 #[derive(Debug, Default)]
 pub(super) struct Messages {
-    /// Those that wait until the client has a whole answer, and their shared parts.
+    /// Those that wait until the client has a whole reply, and their shared parts.
     pub(super) waiting: Vec<u8>,
     parts: Vec<SharedPart>,
-    /// They also wait for the answers to the commands with lower numbers: their subscriptions.
+    /// They also wait for the replies to the commands with lower numbers: their subscriptions.
     pub(super) behind: u64,
     /// One for each shared part, here or in the driver, oldest first. And the sum of their bytes.
     claims: VecDeque<Arc<Claim>>,
@@ -89,7 +89,7 @@ impl Drop for Claim {
 }
 
 impl Messages {
-    /// Whether no message waits for an answer.
+    /// Whether no message waits for a reply.
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
@@ -124,7 +124,7 @@ impl Client {
     }
 
     /// Sends it a message: its own bytes, and then the shared ones. If the message `waits`, it
-    /// follows the next whole answer.
+    /// follows the next whole reply.
     pub(super) fn put_message(
         &mut self,
         (own, shared): (&[u8], Option<&SharedMessage>),

@@ -1,11 +1,11 @@
 //! Clients and their open commands. Answers leave in the order of the commands, whichever partition
 //! answers first.
 
-mod answers;
 mod channels;
 mod crossings;
 mod gather;
 mod handed_writes;
+mod headroom;
 mod joined;
 mod kept;
 mod messages;
@@ -13,8 +13,8 @@ mod order;
 mod parking;
 mod pause;
 mod recent_errors;
+mod replies;
 mod retries;
-mod room;
 mod sender;
 mod sent;
 mod standing;
@@ -26,24 +26,24 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Counting, Merge, Retry, Scope};
 use crate::config::Limits;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
+use crate::reply_budget::ReplyBudget;
 use crate::resp::Proto;
 use crate::session::gather::Gather;
 pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
+pub(crate) use headroom::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES, NO_HEADROOM};
 pub(crate) use kept::{Form, Kept, Route, Undone, Words};
 pub(crate) use order::{Order, Path, Unsent};
 pub(crate) use parking::Parked;
 pub use recent_errors::RecentError;
 pub(crate) use retries::{LOST, UNKNOWN};
-pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES, NO_ROOM};
 pub(crate) use sender::{ENGINE, Sender};
 pub use standing::Standing;
 pub use tally::AcrossCounts;
@@ -82,9 +82,9 @@ pub(crate) struct Sessions {
     turns: BTreeSet<ClientId>,
     /// Clients with commands that were handed back.
     resending: BTreeSet<ClientId>,
-    /// Clients whose next answer is long, and waits for the next turn.
+    /// Clients whose next reply is long, and waits for the next turn.
     long: Vec<ClientId>,
-    /// Clients whose next answer is an error that libraries retry.
+    /// Clients whose next reply is an error that libraries retry.
     refused: BTreeSet<ClientId>,
     /// Clients that keep many bytes for the slow log.
     keepers: BTreeSet<ClientId>,
@@ -94,7 +94,7 @@ pub(crate) struct Sessions {
     pub(crate) crossings: Crossings,
     pub(crate) channels: Channels,
     pub(crate) pause: Pause,
-    pub(crate) room: ClientShare,
+    pub(crate) headroom: ClientShare,
     pub(crate) unconfirmed: Unconfirmed,
     pub(crate) handed_writes: handed_writes::HandedWrites,
 }
@@ -134,12 +134,12 @@ pub(crate) struct Client {
     stashed: usize,
     /// The number of open reads.
     pub(crate) reads: usize,
-    /// Bytes in the answers to parts of split commands.
+    /// Bytes in the replies to parts of split commands.
     gathered: usize,
-    /// Bytes in the long answers that wait.
+    /// Bytes in the long replies that wait.
     long_bytes: usize,
-    pub(crate) elsewhere: room::Elsewhere,
-    answer_budget: AnswerBudget,
+    pub(crate) elsewhere: headroom::Elsewhere,
+    reply_budget: ReplyBudget,
     sent: Sent,
     pipeline: Pipeline,
     pub(crate) joined: Joined,
@@ -164,7 +164,7 @@ pub(crate) struct Client {
     pub(crate) has_given_up: bool,
     /// It has logged in while the engine may have missed a change of the users.
     pub(crate) has_unsure_login: bool,
-    /// The driver keeps a command of it, and offers that again after the next answer.
+    /// The driver keeps a command of it, and offers that again after the next reply.
     refused: bool,
     /// It does not count as silent until then, although it begins no command.
     pub(crate) active_until: Instant,
@@ -172,7 +172,7 @@ pub(crate) struct Client {
 
 #[derive(Debug)]
 struct Slot {
-    /// The client wants no answer.
+    /// The client wants no reply.
     mute: bool,
     /// `None` if the command does not exist or may not run.
     command: Option<CommandId>,
@@ -182,7 +182,7 @@ struct Slot {
     request: u64,
     /// When the command was taken.
     begun: Instant,
-    /// Its answer is the next part of the one before it.
+    /// Its reply is the next part of the one before it.
     continues: bool,
     /// It goes to eventual partitions only.
     is_eventual: bool,
@@ -192,9 +192,9 @@ struct Slot {
 #[derive(Debug)]
 enum State {
     Waiting,
-    /// It is parked, and its owner takes the answer.
+    /// It is parked, and its owner takes the reply.
     Caught,
-    /// It may be handed back. The flag says whether any other answer is caught.
+    /// It may be handed back. The flag says whether any other reply is caught.
     Kept(Box<Kept>, bool),
     HandedBack(Box<Kept>, Retry),
     /// Answered, with these bytes of the stash.
@@ -207,7 +207,7 @@ enum State {
 }
 
 impl Slot {
-    /// Whether its answer goes to the client as it is.
+    /// Whether its reply goes to the client as it is.
     #[inline(always)]
     fn is_plain(&self) -> bool {
         !self.mute && !self.continues && matches!(self.state, State::Waiting)
@@ -218,7 +218,7 @@ impl Slot {
         self.command.is_some_and(|id| id.spec().runs_script() || id.spec().scope == Scope::Exec)
     }
 
-    /// Whether it has no answer yet.
+    /// Whether it has no reply yet.
     fn is_open(&self) -> bool {
         !matches!(self.state, State::Ready(..) | State::Long(_) | State::Refused(_))
     }
@@ -245,8 +245,8 @@ impl Sessions {
             reads: 0,
             gathered: 0,
             long_bytes: 0,
-            elsewhere: room::Elsewhere::default(),
-            answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
+            elsewhere: headroom::Elsewhere::default(),
+            reply_budget: ReplyBudget::new(budget, FIRST_OPEN),
             sent: Sent::default(),
             pipeline: Pipeline::default(),
             joined: Joined::default(),
@@ -309,7 +309,7 @@ impl Sessions {
         numbered.filter_map(|(at, client)| Some((ClientId(at as u32), client.as_mut()?)))
     }
 
-    /// Opens a command, and so gives it a place in the order of answers.
+    /// Opens a command, and so gives it a place in the order of replies.
     #[inline(always)]
     pub(crate) fn begin(
         &mut self,
@@ -356,7 +356,7 @@ impl Sessions {
         Ticket { client, generation: state.generation, sequence, part: 0 }
     }
 
-    /// Opens a command behind an open one, whose answer it continues. Its client wants both, or
+    /// Opens a command behind an open one, whose reply it continues. Its client wants both, or
     /// none.
     pub(crate) fn begin_behind(
         &mut self,
@@ -370,7 +370,7 @@ impl Sessions {
         ticket
     }
 
-    /// Moves the newest command one place back. Its answer waits until its old ticket is answered,
+    /// Moves the newest command one place back. Its reply waits until its old ticket is answered,
     /// which the client does not see.
     pub(crate) fn step_back(&mut self, ticket: Ticket) -> Ticket {
         let slot = self.slot(ticket).expect("it was just opened");
@@ -386,7 +386,7 @@ impl Sessions {
         ticket
     }
 
-    /// Whether the command behind an open one was carried out; `None` while it has no answer.
+    /// Whether the command behind an open one was carried out; `None` while it has no reply.
     pub(crate) fn next_has_run(&self, ticket: Ticket) -> Option<bool> {
         let client = self.client(ticket.client)?;
         match client.slots.get((ticket.sequence + 1 - client.first) as usize)?.state {
@@ -401,7 +401,7 @@ impl Sessions {
         !self.caught.is_empty()
     }
 
-    /// The answers to the engine itself, and to parked commands.
+    /// The replies to the engine itself, and to parked commands.
     #[cold]
     pub(crate) fn take_caught(&mut self) -> Vec<(Ticket, Vec<u8>)> {
         let mut caught = core::mem::take(&mut self.caught);
@@ -410,7 +410,7 @@ impl Sessions {
         caught
     }
 
-    /// The answer to a command will come in `parts`. `order` has for each key the part that it is
+    /// The reply to a command will come in `parts`. `order` has for each key the part that it is
     /// in. `None` if the client has left.
     pub(crate) fn split(
         &mut self,
@@ -427,8 +427,8 @@ impl Sessions {
         if let State::Split(gather) = state { Some(gather) } else { None }
     }
 
-    /// Writes an answer, or a part of one. It leaves after all earlier answers of the client.
-    pub(crate) fn answer(
+    /// Writes a reply, or a part of one. It leaves after all earlier replies of the client.
+    pub(crate) fn reply(
         &mut self,
         ticket: Ticket,
         buffers: &mut Buffers,
@@ -444,7 +444,7 @@ impl Sessions {
         let Some(client) = current else {
             write(&mut self.lost);
             if ticket.client == ENGINE {
-                self.room.take(self.lost.len());
+                self.headroom.take(self.lost.len());
                 self.caught.push((ticket, core::mem::take(&mut self.lost)));
                 self.urgent = true;
             }
@@ -457,20 +457,20 @@ impl Sessions {
         if matches!(slot.state, State::Kept(..)) {
             let mut bytes = core::mem::take(&mut self.lost);
             write(&mut bytes);
-            return self.answer_kept(ticket, bytes, buffers, closes);
+            return self.reply_to_kept(ticket, bytes, buffers, closes);
         }
         if matches!(slot.state, State::Caught) {
             slot.state = State::Waiting;
             let mut bytes = Vec::new();
             write(&mut bytes);
-            self.room.take(bytes.len());
+            self.headroom.take(bytes.len());
             self.caught.push((ticket, bytes));
             self.urgent = true;
             return;
         }
         if let State::Split(gather) = &mut slot.state {
             client.gathered -= gather.bytes();
-            self.room.take(gather.add(ticket.part, write));
+            self.headroom.take(gather.add(ticket.part, write));
             client.gathered += gather.bytes();
             if !gather.complete() {
                 return;
@@ -480,29 +480,29 @@ impl Sessions {
             };
             client.gathered -= gather.bytes();
             if gather.is_caught {
-                gather.merge(self.room.spare(), &mut self.lost);
+                gather.merge(self.headroom.spare(), &mut self.lost);
                 self.urgent = true;
                 return self.caught.push((ticket, core::mem::take(&mut self.lost)));
             }
-            // Without the answer of a leader, a client would not know what it is subscribed to.
+            // Without the reply of a leader, a client would not know what it is subscribed to.
             if gather.lacks_leader() {
                 client.closing = true;
                 client.messages.behind = u64::MAX;
             }
-            let spare = self.room.spare();
-            let counts = (&mut self.tally, &mut self.room);
+            let spare = self.headroom.spare();
+            let counts = (&mut self.tally, &mut self.headroom);
             client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(spare, out));
         } else {
-            client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);
+            client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.headroom), write);
         }
         if client.closing || client.stashed > 0 || client.awaits_replies() {
-            self.after_answer(ticket.client, closes);
+            self.after_reply(ticket.client, closes);
         }
     }
 
-    /// Gives a long answer, without a copy.
-    pub(crate) fn answer_long(&mut self, ticket: Ticket, answer: Vec<u8>, out: &mut Outputs) {
-        if Retry::of(&answer).is_none() {
+    /// Gives a long reply, without a copy.
+    pub(crate) fn reply_to_long(&mut self, ticket: Ticket, reply: Vec<u8>, out: &mut Outputs) {
+        if Retry::of(&reply).is_none() {
             self.settle_if_kept(ticket);
         }
         let plain = self.slot(ticket).is_some_and(|slot| slot.is_plain());
@@ -510,19 +510,19 @@ impl Sessions {
             return;
         }
         if !plain {
-            let write = |bytes: &mut Vec<u8>| bytes.extend_from_slice(&answer);
-            return self.answer(ticket, &mut out.replies, &mut out.closes, write);
+            let write = |bytes: &mut Vec<u8>| bytes.extend_from_slice(&reply);
+            return self.reply(ticket, &mut out.replies, &mut out.closes, write);
         }
         let at = ticket.client.0 as usize;
         let client = self.clients[at].as_mut().expect("it has the slot");
         let place = (ticket.sequence - client.first) as usize;
-        self.room.take(answer.len());
-        client.put_long(place, answer, &mut out.replies, &mut self.tally);
-        self.after_answer(ticket.client, &mut out.closes);
+        self.headroom.take(reply.len());
+        client.put_long(place, reply, &mut out.replies, &mut self.tally);
+        self.after_reply(ticket.client, &mut out.closes);
     }
 
-    /// Goes on with long answers. Each waits until its client's buffer is empty.
-    pub(crate) fn send_long_answers(&mut self, out: &mut Outputs) {
+    /// Goes on with long replies. Each waits until its client's buffer is empty.
+    pub(crate) fn send_long_replies(&mut self, out: &mut Outputs) {
         if self.long.is_empty() {
             return;
         }
@@ -531,13 +531,13 @@ impl Sessions {
             if let Some(state) = self.client_mut(client) {
                 state.pipeline.extend(now);
                 state.drain(&mut out.replies);
-                self.after_answer(client, &mut out.closes);
+                self.after_reply(client, &mut out.closes);
             }
         }
     }
 
-    /// Closes a client that has all its answers, or notes that its next one needs a turn.
-    fn after_answer(&mut self, id: ClientId, closes: &mut Vec<ClientId>) {
+    /// Closes a client that has all its replies, or notes that its next one needs a turn.
+    fn after_reply(&mut self, id: ClientId, closes: &mut Vec<ClientId>) {
         self.review_behind(id);
         self.review_turn(id);
         let Some(client) = self.client(id) else { return };
@@ -562,7 +562,7 @@ impl Sessions {
         }
     }
 
-    /// Sets how the answer to a command that was just opened counts.
+    /// Sets how the reply to a command that was just opened counts.
     #[inline(always)]
     pub(crate) fn set_counting(&mut self, ticket: Ticket, counting: Counting) {
         if counting != Counting::Counted {
@@ -627,18 +627,18 @@ impl Client {
         self.slots[0].request == self.slots[(ticket.sequence - self.first) as usize].request
     }
 
-    /// The number of open commands without an answer, except those on eventual keys.
+    /// The number of open commands without a reply, except those on eventual keys.
     pub(crate) fn unanswered(&self) -> usize {
         self.slots.iter().filter(|slot| slot.is_open() && !slot.is_eventual).count()
     }
 
-    /// Whether the client may open another command. Its answers that wait here, and those expected
+    /// Whether the client may open another command. Its replies that wait here, and those expected
     /// for its open commands, have limits.
-    pub(crate) fn has_room(&self, buffers: &Buffers, limits: &Limits) -> bool {
+    pub(crate) fn has_headroom(&self, buffers: &Buffers, limits: &Limits) -> bool {
         if self.slots.len() >= limits.client_pending {
             return false;
         }
         let held = buffers.len(self.number) + self.stash.len() + self.gathered;
-        self.answer_budget.fits(self.slots.len(), held, limits.client_bytes)
+        self.reply_budget.fits(self.slots.len(), held, limits.client_bytes)
     }
 }

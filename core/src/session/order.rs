@@ -52,7 +52,7 @@ pub(crate) struct Order {
     /// How many of the first ones are on their way together.
     pub(crate) sent: usize,
     /// How many may leave together, after a refusal.
-    pub(crate) most: Option<usize>,
+    pub(crate) max: Option<usize>,
     /// Whether the coordinator has stopped before the next one, which may follow a woken client.
     pub(crate) is_interrupted: bool,
     /// Whether their scripts have reached a locked key.
@@ -81,7 +81,7 @@ impl Order {
             self.words.shrink_to(KEPT_BYTES);
             self.unsent.shrink_to(KEPT_COMMANDS);
             self.has_begun = false;
-            self.most = None;
+            self.max = None;
             self.is_interrupted = false;
             self.awaits_locks = false;
             self.roams = false;
@@ -122,7 +122,7 @@ impl Sessions {
         args: &Args<'_>,
     ) {
         let now = self.tally.now();
-        self.room.take(args.encoded_len() + size_of::<Unsent>());
+        self.headroom.take(args.encoded_len() + size_of::<Unsent>());
         let order = &mut self.client_mut(ticket.client).expect("it has just asked").order;
         assert!(!order.has_begun, "no command joins those that have begun to leave");
         let start = order.words.len();

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::time::Instant;
 
 /// An engine remembers this many kinds of errors.
-const MOST_KINDS: usize = 16;
+const MAX_KINDS: usize = 16;
 /// A text is cut to this length, because clients and scripts choose parts of it.
 const TEXT_BYTES: usize = 256;
 
@@ -41,7 +41,7 @@ impl RecentErrors {
         error.text.extend_from_slice(text);
         error.count += 1;
         error.at = now;
-        if self.0.len() == MOST_KINDS {
+        if self.0.len() == MAX_KINDS {
             self.0.remove(0);
         }
         self.0.push(error);
@@ -87,8 +87,8 @@ mod tests {
             let reply = format!("CODE{code} {}\r\n", "x".repeat(1_000));
             errors.note(GET, reply.as_bytes(), Instant(code));
         }
-        assert_eq!(errors.all().len(), MOST_KINDS);
-        assert_eq!(errors.all()[0].at, Instant(100 - MOST_KINDS as u64));
+        assert_eq!(errors.all().len(), MAX_KINDS);
+        assert_eq!(errors.all()[0].at, Instant(100 - MAX_KINDS as u64));
         assert!(errors.all().iter().all(|error| error.text.len() == TEXT_BYTES));
     }
 }

@@ -74,7 +74,7 @@ impl Pipeline {
     fn note_error(&mut self, slot: &Slot, error: &[u8]) -> bool {
         let is_any = |codes: &[&[u8]]| codes.iter().any(|code| error.starts_with(code));
         self.has_written |= slot.may_write() && !is_any(&RETRIED) && !is_any(&WITHOUT_EFFECT);
-        // A piece of the reply to EXEC may begin with the error of a script.
+        // A part of the reply to EXEC may begin with the error of a script.
         is_any(&RETRIED) && (!slot.continues || slot.command.is_some())
     }
 }
@@ -136,7 +136,7 @@ impl Client {
     }
 
     fn lose_open_commands(&mut self, out: &mut Outputs) {
-        if self.may_have_written() && !self.is_within_answer() {
+        if self.may_have_written() && !self.is_within_reply() {
             for (left, slot) in (1..=self.slots.len()).rev().zip(&mut self.slots) {
                 if !slot.mute && !slot.continues {
                     let buffer = out.replies.buffer(self.number);
@@ -177,7 +177,7 @@ impl Sessions {
             client.pipeline.extend(now);
             client.drain(&mut out.replies);
         }
-        self.after_answer(id, &mut out.closes);
+        self.after_reply(id, &mut out.closes);
     }
 
     /// The outcome of a command is lost, or that of a part of it.
@@ -186,11 +186,11 @@ impl Sessions {
             self.caught.push((ticket, Vec::new()));
             self.urgent = true;
         } else if self.is_open(ticket) {
-            let event = Event::AnswerLost { client: ticket.client };
+            let event = Event::ReplyLost { client: ticket.client };
             if out.events.last() != Some(&event) {
                 out.events.push(event);
             }
-            self.answer(ticket, &mut out.replies, &mut out.closes, |it| it.extend_from_slice(LOST));
+            self.reply(ticket, &mut out.replies, &mut out.closes, |it| it.extend_from_slice(LOST));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The bytes of a client's open commands, for the slow log.
 //!
-//! Only its answer shows that a command was slow. Copying the arguments of each command would cost
+//! Only its reply shows that a command was slow. Copying the arguments of each command would cost
 //! too much. So the driver hands over all commands of a read at once, and only a slow one is parsed
 //! again.
 
@@ -18,7 +18,7 @@ use crate::session::{Client, NAME_BYTES, Sessions};
 const COPIED_BYTES: usize = 2 << 10;
 /// The usual length of such a command afterwards.
 const SHORT_BYTES: usize = 256;
-/// A larger batch is freed soon after its answers. A smaller one stays until the next comes.
+/// A larger batch is freed soon after its replies. A smaller one stays until the next comes.
 const IDLE_BYTES: usize = 1 << 10;
 
 /// The requests of one client. They are numbered from 1.
@@ -71,7 +71,7 @@ impl Sessions {
         if first > last || !is_logging || client.slots.is_empty() && !sent.has_slow {
             return;
         }
-        client.drop_answered();
+        client.drop_replied();
         let count = (last + 1 - first) as usize;
         let is_shortened = bytes.len() > COPIED_BYTES * count;
         let bytes: Box<[u8]> =
@@ -95,7 +95,7 @@ impl Sessions {
         let clients = &mut self.clients;
         self.keepers.retain(|id| {
             let Some(client) = &mut clients[id.0 as usize] else { return false };
-            client.drop_answered();
+            client.drop_replied();
             !client.sent.batches.is_empty()
         });
     }
@@ -144,11 +144,11 @@ impl Client {
     /// Its slow commands of this turn are in the log.
     pub(crate) fn end_slow(&mut self) {
         self.sent.has_slow = false;
-        self.drop_answered();
+        self.drop_replied();
     }
 
     #[inline]
-    fn drop_answered(&mut self) {
+    fn drop_replied(&mut self) {
         let oldest = self.slots.front().map_or(u64::MAX, |slot| slot.request);
         let Sent { batches, has_slow, bytes, .. } = &mut self.sent;
         while let Some(batch) = batches.pop_front_if(|batch| !*has_slow && batch.last < oldest) {

@@ -59,7 +59,7 @@ impl Sessions {
         }
     }
 
-    /// Takes the sizes of a client's buffers. A client that has read some answers is not silent.
+    /// Takes the sizes of a client's buffers. A client that has read some replies is not silent.
     pub(crate) fn note_buffered(&mut self, client: ClientId, buffered: Buffered, now: Instant) {
         let Some(client) = self.client_mut(client) else { return };
         if buffered.drained != client.connection.buffered.drained {
@@ -69,7 +69,7 @@ impl Sessions {
             client.pipeline.offer(client.slots.is_empty(), false, now);
         }
         let before = core::mem::replace(&mut client.connection.buffered, buffered);
-        self.room.take(buffered.output_capacity.saturating_sub(before.output_capacity));
+        self.headroom.take(buffered.output_capacity.saturating_sub(before.output_capacity));
     }
 
     /// Ends a pause. The next turn takes the commands that it has held back.
@@ -87,12 +87,12 @@ impl Sessions {
         if self.pause.lasts(now) { self.iter().filter(is_paused).count() } else { 0 }
     }
 
-    /// The client does not get the answer to a command.
+    /// The client does not get the reply to a command.
     pub(crate) fn mute(&mut self, ticket: Ticket) {
         self.slot(ticket).expect("it was just opened").mute = true;
     }
 
-    /// The client gets the answer to a command even if it has turned replies off.
+    /// The client gets the reply to a command even if it has turned replies off.
     pub(crate) fn unmute(&mut self, ticket: Ticket) {
         if let Some(slot) = self.slot(ticket) {
             slot.mute = false;

@@ -20,7 +20,7 @@ pub(crate) const REREAD: u16 = 1 << 15;
 /// Time between two measurements of the command rate.
 const RATE_EVERY: Span = Span::millis(1_000);
 /// Once this many error codes have a counter, only [`OWN_CODES`] get one.
-const MOST_CODES: usize = 64;
+const MAX_CODES: usize = 64;
 /// The server's own codes, which those of scripts must not crowd out.
 const OWN_CODES: &str = "BUSY BUSYGROUP BUSYKEY CLUSTERDOWN CROSSSLOT ERR EXECABORT GONE INVALIDOBJ \
     LOADING MOVED NOAUTH NOGROUP NOMASTERLINK NOPERM NOPROTO NOQUORUM NOREPLICAS NORETRY NOSCRIPT \
@@ -38,9 +38,9 @@ pub(crate) struct Tally {
     /// By the id of the command.
     times: Vec<Times>,
     /// The commands answered in this turn, and in the last one, whose duration is known only now.
-    answered: Vec<Run>,
+    replied: Vec<Run>,
     before: Vec<Run>,
-    /// The durations of each command, including the turn of its answer.
+    /// The durations of each command, including the turn of its reply.
     histograms: Vec<Histogram>,
     /// The least duration of a slow command, and those of this turn.
     slow_from: Span,
@@ -102,7 +102,7 @@ impl Default for Tally {
             now: Instant::default(),
             latency: <_>::default(),
             times: vec![Times::default(); CommandId::COUNT],
-            answered: Vec::new(),
+            replied: Vec::new(),
             before: Vec::new(),
             histograms: vec![Histogram::default(); CommandId::COUNT],
             slow_from: NEVER,
@@ -120,7 +120,7 @@ impl Tally {
         self.now = now;
         // Some drivers do not measure their turns.
         self.last_turn_took(Span(0));
-        core::mem::swap(&mut self.before, &mut self.answered);
+        core::mem::swap(&mut self.before, &mut self.replied);
         for Run { command, took, count, .. } in &self.before {
             if let Some(command) = command {
                 self.times[command.at()].spent.0 += took.0 * count;
@@ -138,7 +138,7 @@ impl Tally {
         self.now
     }
 
-    /// Takes the duration of the last turn, until its answers had left.
+    /// Takes the duration of the last turn, until its replies had left.
     pub(crate) fn last_turn_took(&mut self, span: Span) {
         for &Run { command, kind, took, count } in &self.before {
             let whole = Span(took.0 + span.0);
@@ -153,35 +153,35 @@ impl Tally {
 
     /// A command of a client is answered. Returns whether it was slow.
     #[inline(always)]
-    pub(super) fn note(&mut self, client: u32, slot: &Slot, answer: &[u8]) -> bool {
+    pub(super) fn note(&mut self, client: u32, slot: &Slot, reply: &[u8]) -> bool {
         let Slot { command, kind, counting, begun, .. } = *slot;
         if counting == Counting::Uncounted {
             return false;
         }
         let took = self.now.since(begun);
         self.count += 1;
-        if let [b'-', error @ ..] = answer
+        if let [b'-', error @ ..] = reply
             && !(counting == Counting::Tentative && error.starts_with(b"WRONGTYPE"))
         {
             self.note_error(command, error);
         }
-        match self.answered.last_mut() {
+        match self.replied.last_mut() {
             Some(run) if (run.command, run.kind, run.took) == (command, kind, took) => {
                 run.count += 1;
             }
-            _ => self.answered.push(Run { command, kind, took, count: 1 }),
+            _ => self.replied.push(Run { command, kind, took, count: 1 }),
         }
         let Some(command) = command.filter(|_| took >= self.slow_from) else { return false };
         core::hint::cold_path();
-        // The later parts of a transaction's answer have no request of their own.
+        // The later parts of a transaction's reply have no request of their own.
         let request = if slot.continues { 0 } else { slot.request };
         self.slow.push(Slow { client: ClientId(client), request, command, took });
         true
     }
 
     /// Sets the least duration of a slow command; `None` if none is slow.
-    pub(crate) fn log_from(&mut self, least: Option<Span>) {
-        self.slow_from = least.unwrap_or(NEVER);
+    pub(crate) fn log_from(&mut self, min: Option<Span>) {
+        self.slow_from = min.unwrap_or(NEVER);
     }
 
     pub(super) fn is_logging(&self) -> bool {
@@ -203,8 +203,8 @@ impl Tally {
     }
 
     /// The commands answered in this turn, with their durations.
-    pub(crate) fn answered(&self) -> impl Iterator<Item = (CommandId, Span)> {
-        self.answered.iter().filter_map(|run| Some((run.command?, run.took)))
+    pub(crate) fn replied(&self) -> impl Iterator<Item = (CommandId, Span)> {
+        self.replied.iter().filter_map(|run| Some((run.command?, run.took)))
     }
 
     pub(crate) fn histograms(&self) -> &[Histogram] {
@@ -212,18 +212,18 @@ impl Tally {
     }
 
     #[cold]
-    fn note_error(&mut self, command: Option<CommandId>, answer: &[u8]) {
+    fn note_error(&mut self, command: Option<CommandId>, reply: &[u8]) {
         if let Some(command) = command {
             self.times[command.at()].failed += 1;
         }
-        self.recent_errors.note(command.map(|id| id.spec().name), answer, self.now);
-        let end = answer.iter().position(|byte| !byte.is_ascii_graphic() || b"#:,=".contains(byte));
-        let code = &answer[..end.unwrap_or(answer.len()).min(CODE_BYTES)];
+        self.recent_errors.note(command.map(|id| id.spec().name), reply, self.now);
+        let end = reply.iter().position(|byte| !byte.is_ascii_graphic() || b"#:,=".contains(byte));
+        let code = &reply[..end.unwrap_or(reply.len()).min(CODE_BYTES)];
         let code = if code.is_empty() { b"ERR" } else { code };
         let known = self.errors.iter_mut().find(|(known, _)| known.as_bytes() == code);
         if let Some((_, count)) = known {
             *count += 1;
-        } else if self.errors.len() < MOST_CODES
+        } else if self.errors.len() < MAX_CODES
             || OWN_CODES.split(' ').any(|own| own.as_bytes() == code)
         {
             self.errors.push((String::from_utf8_lossy(code).into_owned(), 1));
@@ -245,7 +245,7 @@ impl Tally {
     pub(crate) fn reset(&mut self) {
         self.times.fill(Times::default());
         self.histograms.fill(Histogram::default());
-        for run in &mut self.answered {
+        for run in &mut self.replied {
             run.command = None;
         }
         self.errors.clear();

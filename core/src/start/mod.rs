@@ -11,7 +11,7 @@ mod vetting;
 pub use config::{Founding, SharedSettings, StartConfig};
 pub use greeting::{Directory, Greeting, RingFacts, Statement};
 pub use order::{Order, Progress};
-pub use question::{Answer, Form, Outcome, Question, Reply, Target};
+pub use question::{Form, Outcome, Question, Replies, Reply, Target};
 pub use reasons::{Difference, Notice, Refusal, Wait};
 pub use search::{Decision, Given, Search};
 pub use vetting::{Action, Claim, Facts, Vetting};

@@ -12,13 +12,13 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::greeting::Directory;
-use super::question::{Answer, Form, Heard, Question, Target};
+use super::question::{Form, Heard, Question, Replies, Target};
 use super::reasons::{Refusal, Wait};
 use crate::ids::NodeId;
 use crate::time::{Instant, Span};
 
 /// The time in which all nodes have to answer. Scripts may have started them just before.
-const ANSWERS_WITHIN: Span = Span::millis(10_000);
+const REPLIES_WITHIN: Span = Span::millis(10_000);
 /// The time in which permitted founders have to found. It allows for slow disks.
 const FOUNDS_WITHIN: Span = Span::millis(60_000);
 
@@ -53,7 +53,7 @@ pub struct Order {
 impl Order {
     /// An order for the nodes at these names or addresses, which must include all founders.
     pub fn new(addresses: Vec<String>, now: Instant) -> Self {
-        let deadline = now.plus(ANSWERS_WITHIN);
+        let deadline = now.plus(REPLIES_WITHIN);
         Self { addresses, deadline, to_permit: Vec::new(), has_permitted: false, past: None }
     }
 
@@ -64,10 +64,10 @@ impl Order {
         self.addresses.iter().map(inquire).chain(self.to_permit.iter().map(permit)).collect()
     }
 
-    /// Takes the answers to all questions of a round.
-    pub fn decide(&mut self, answers: &[Answer], now: Instant) -> Progress {
+    /// Takes the replies to all questions of a round.
+    pub fn decide(&mut self, replies: &[Replies], now: Instant) -> Progress {
         self.to_permit.clear();
-        match self.judge(answers, now) {
+        match self.judge(replies, now) {
             Ok(Progress::Waits(wait)) if now >= self.deadline => {
                 self.to_permit.clear();
                 Progress::Fails(Refusal::GaveUp(wait))
@@ -77,11 +77,11 @@ impl Order {
         }
     }
 
-    fn judge(&mut self, answers: &[Answer], now: Instant) -> Result<Progress, Refusal> {
-        if let Some(at) = answers.iter().find_map(Answer::wrong_secret) {
+    fn judge(&mut self, replies: &[Replies], now: Instant) -> Result<Progress, Refusal> {
+        if let Some(at) = replies.iter().find_map(Replies::wrong_secret) {
             return Err(Refusal::WrongSecret(at));
         }
-        let inquiries: Vec<_> = answers.iter().filter(|it| it.peer().is_some()).collect();
+        let inquiries: Vec<_> = replies.iter().filter(|it| it.peer().is_some()).collect();
         assert_eq!(inquiries.len(), self.addresses.len(), "each address has an answer");
         let heard: Vec<_> = inquiries.iter().flat_map(|it| it.heard()).collect();
         let past = heard.iter().find(|it| it.greeting.shows_past());
@@ -162,7 +162,7 @@ fn check_numbers(heard: &[Heard<'_>]) -> Result<(), Refusal> {
 fn founders<'a>(heard: &[Heard<'a>]) -> Result<Vec<Heard<'a>>, Vec<NodeId>> {
     let by_number: BTreeMap<_, _> = heard.iter().map(|it| (it.greeting.node, *it)).collect();
     let count = by_number.values().next().map_or(1, |it| it.greeting.settings.founders());
-    let numbers = (1..=count.clamp(1, NodeId::MOST.0)).map(NodeId);
+    let numbers = (1..=count.clamp(1, NodeId::MAX.0)).map(NodeId);
     let missing: Vec<_> = numbers.clone().filter(|it| !by_number.contains_key(it)).collect();
     if missing.is_empty() { Ok(numbers.map(|it| by_number[&it]).collect()) } else { Err(missing) }
 }

@@ -9,7 +9,7 @@ use core::net::SocketAddr;
 use super::config::StartConfig;
 use super::greeting::Greeting;
 
-/// A request for handshakes. The driver returns one [`Answer`] for it, within a time limit.
+/// A request for handshakes. The driver returns one [`Replies`] for it, within a time limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
     /// The receiver.
@@ -49,7 +49,7 @@ pub enum Form {
 
 /// All that came of a question.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Replies {
     pub(super) question: Question,
     replies: Vec<Reply>,
 }
@@ -93,7 +93,7 @@ pub(super) struct Heard<'a> {
     pub(super) greeting: &'a Greeting,
 }
 
-impl Answer {
+impl Replies {
     /// One reply for each address of the target. A name that does not resolve has none.
     pub fn new(question: Question, replies: Vec<Reply>) -> Self {
         Self { question, replies }
@@ -158,7 +158,7 @@ impl Answer {
 /// Silence alone proves nothing. After a timeout, any stranger could capture a founder.
 pub(super) fn lead_nowhere<'a>(
     config: &StartConfig,
-    peers: impl Iterator<Item = &'a Answer>,
+    peers: impl Iterator<Item = &'a Replies>,
     caller: &Greeting,
 ) -> bool {
     let others: Vec<_> = peers.filter(|it| !it.is_own(config.address)).collect();
@@ -166,8 +166,8 @@ pub(super) fn lead_nowhere<'a>(
         return config.settings.founders() > 1;
     }
     let removed = caller.statement.as_ref().map_or(&[][..], |it| &it.removed_peers);
-    others.iter().all(|answer| {
-        let was_removed = answer.peer().is_some_and(|peer| removed.contains(peer));
-        was_removed && answer.is_silent()
+    others.iter().all(|reply| {
+        let was_removed = reply.peer().is_some_and(|peer| removed.contains(peer));
+        was_removed && reply.is_silent()
     })
 }

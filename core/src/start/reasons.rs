@@ -213,11 +213,11 @@ struct Nodes<'a>(&'a [NodeId]);
 
 impl fmt::Display for Nodes<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MOST_NAMED: usize = 10;
+        const MAX_NAMED: usize = 10;
         out.write_str(if self.0.len() == 1 { "node" } else { "nodes" })?;
-        for (place, node) in self.0.iter().take(MOST_NAMED).enumerate() {
+        for (place, node) in self.0.iter().take(MAX_NAMED).enumerate() {
             write!(out, "{} {}", if place == 0 { "" } else { "," }, node.0)?;
         }
-        if self.0.len() > MOST_NAMED { out.write_str(" and more") } else { Ok(()) }
+        if self.0.len() > MAX_NAMED { out.write_str(" and more") } else { Ok(()) }
     }
 }

@@ -1,7 +1,7 @@
 //! The start of a node with an empty directory: it joins the cluster of its peers, or founds one.
 //!
 //! **Invariant: it founds only while it knows of no directory with a past.** Unless it may found by
-//! itself, it also needs every peer's answer, or the order of an operator.
+//! itself, it also needs every peer's reply, or the order of an operator.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -10,7 +10,7 @@ use core::net::SocketAddr;
 
 use super::config::{Founding, StartConfig};
 use super::greeting::{Directory, Greeting, Identity, Statement};
-use super::question::{Answer, Form, Heard, Question, Target, lead_nowhere};
+use super::question::{Form, Heard, Question, Replies, Target, lead_nowhere};
 use super::reasons::{Refusal, Wait};
 use crate::ids::NodeId;
 use crate::time::{Instant, Span};
@@ -18,7 +18,7 @@ use crate::time::{Instant, Span};
 /// A call counts for this long. Members look the names of their peers up every five seconds.
 const CALL_COUNTS_FOR: Span = Span::millis(6_000);
 /// Callers that are remembered. One is enough to stop a founding.
-const MOST_CALLERS: usize = 16;
+const MAX_CALLERS: usize = 16;
 
 /// What the operator has said, as opposed to defaults.
 #[derive(Clone, Debug, Default)]
@@ -66,7 +66,7 @@ struct Candidate {
 }
 
 /// The machine of a node with an empty directory. Its driver asks all [`Search::questions`], passes
-/// the answers to [`Search::decide`], and repeats that while the node waits.
+/// the replies to [`Search::decide`], and repeats that while the node waits.
 #[derive(Debug)]
 pub struct Search {
     config: StartConfig,
@@ -75,7 +75,7 @@ pub struct Search {
     is_orphaned: bool,
     /// Since when the setting [`Founding`] lets this node found.
     permitted_at: Option<Instant>,
-    /// The peers whose last answer has shown a past. Their silence does not take that back.
+    /// The peers whose last reply has shown a past. Their silence does not take that back.
     pasts: BTreeSet<String>,
     /// The members of founded clusters that have called, and when each did so last.
     callers: BTreeMap<SocketAddr, Instant>,
@@ -128,9 +128,9 @@ impl Search {
 
     /// Another node has sent its greeting.
     pub fn called(&mut self, caller: &Greeting, now: Instant) {
-        let has_room = self.callers.len() < MOST_CALLERS;
+        let has_headroom = self.callers.len() < MAX_CALLERS;
         let is_known = self.callers.contains_key(&caller.address);
-        if self.config.could_have_founded(caller) && (has_room || is_known) {
+        if self.config.could_have_founded(caller) && (has_headroom || is_known) {
             self.callers.insert(caller.address, now);
         }
     }
@@ -149,17 +149,17 @@ impl Search {
         inquiries.chain(self.rivals.iter().map(greet)).collect()
     }
 
-    /// Takes the answers to all questions of a round.
-    pub fn decide(&mut self, answers: &[Answer], now: Instant) -> Decision {
-        let peers: Vec<_> = answers.iter().filter(|it| it.peer().is_some()).collect();
+    /// Takes the replies to all questions of a round.
+    pub fn decide(&mut self, replies: &[Replies], now: Instant) -> Decision {
+        let peers: Vec<_> = replies.iter().filter(|it| it.peer().is_some()).collect();
         assert_eq!(peers.len(), self.config.peers.len(), "each peer has an answer");
-        self.sort_callers(&peers, answers, now);
+        self.sort_callers(&peers, replies, now);
 
-        let mut heard = self.leads(&peers, answers);
+        let mut heard = self.leads(&peers, replies);
         self.drop_misfits(&mut heard);
         self.note_pasts(&peers, &heard);
         self.awaits_peers = self.expects_founding(&peers, &heard);
-        if let Err(tie) = self.drop_strangers(&mut heard, answers) {
+        if let Err(tie) = self.drop_strangers(&mut heard, replies) {
             return Decision::Wait(tie);
         }
 
@@ -185,7 +185,7 @@ impl Search {
     }
 
     /// The nodes with a directory that this one may follow: its peers, and trusted callers.
-    fn leads<'a>(&self, peers: &[&'a Answer], answers: &'a [Answer]) -> Vec<Heard<'a>> {
+    fn leads<'a>(&self, peers: &[&'a Replies], replies: &'a [Replies]) -> Vec<Heard<'a>> {
         let is_trusted = |caller: &Heard<'_>| {
             let caller = caller.greeting;
             // It names no live member below itself, so its cluster has lost its first founders.
@@ -193,8 +193,8 @@ impl Search {
             let is_only_way = lead_nowhere(&self.config, peers.iter().copied(), caller);
             self.config.could_have_founded(caller) && (is_survivor || is_only_way)
         };
-        let of_callers = answers.iter().filter(|it| it.is_of_caller());
-        let callers = of_callers.flat_map(Answer::heard).filter(is_trusted);
+        let of_callers = replies.iter().filter(|it| it.is_of_caller());
+        let callers = of_callers.flat_map(Replies::heard).filter(is_trusted);
         let all = peers.iter().flat_map(|it| it.heard()).chain(callers);
         all.filter(|it| !it.greeting.is_searching()).collect()
     }
@@ -212,7 +212,7 @@ impl Search {
     fn drop_strangers(
         &mut self,
         heard: &mut Vec<Heard<'_>>,
-        answers: &[Answer],
+        replies: &[Replies],
     ) -> Result<(), Wait> {
         self.rivals.clear();
         // A node that still reads its disk may be a member.
@@ -227,7 +227,7 @@ impl Search {
             }
             let fellows: BTreeSet<_> =
                 members.iter().filter(is_fellow).map(|it| it.greeting.node).collect();
-            let expects_node = self.is_expected(member.at, answers);
+            let expects_node = self.is_expected(member.at, replies);
             let evidence = Evidence { peers: fellows.len(), expects_node };
             candidates.push(Candidate { evidence, at: member.at, identity });
             let has_own_number = member.greeting.node == self.config.node;
@@ -246,24 +246,24 @@ impl Search {
     }
 
     /// See [`Evidence::expects_node`].
-    fn is_expected(&self, member: SocketAddr, answers: &[Answer]) -> bool {
+    fn is_expected(&self, member: SocketAddr, responses: &[Replies]) -> bool {
         let question = Question { to: Target::Node(member), form: Form::Greeting };
         let mut replies =
-            answers.iter().filter(|it| it.question == question).flat_map(Answer::greetings);
+            responses.iter().filter(|it| it.question == question).flat_map(Replies::greetings);
         replies.any(|it| it.heard_at == Some(self.config.address))
     }
 
-    fn note_pasts(&mut self, peers: &[&Answer], heard: &[Heard<'_>]) {
-        for answer in peers {
-            let peer = answer.peer().expect("these questions went to peers");
+    fn note_pasts(&mut self, peers: &[&Replies], heard: &[Heard<'_>]) {
+        for response in peers {
+            let peer = response.peer().expect("these questions went to peers");
             let counts = |reply: &Heard<'_>| {
                 let is_other = reply.greeting.address != self.config.address;
                 let searches = reply.greeting.is_searching() && is_other;
                 searches || heard.iter().any(|it| it.at == reply.at)
             };
-            if answer.heard().filter(counts).any(|it| it.greeting.shows_past()) {
+            if response.heard().filter(counts).any(|it| it.greeting.shows_past()) {
                 self.pasts.insert(peer.clone());
-            } else if answer.is_complete(self.config.address) {
+            } else if response.is_complete(self.config.address) {
                 self.pasts.remove(peer);
             }
         }
@@ -272,20 +272,20 @@ impl Search {
     /// Finds the callers of other clusters. Once all peers have answered, only a later member can
     /// still be of this node's cluster: one that takes this node or a peer for its live founder. It
     /// counts until its gossip knows better, and is then trusted as a survivor.
-    fn sort_callers(&mut self, peers: &[&Answer], answers: &[Answer], now: Instant) {
+    fn sort_callers(&mut self, peers: &[&Replies], replies: &[Replies], now: Instant) {
         let listed = peers.iter().flat_map(|it| it.greetings()).map(|it| it.address);
         let listed: BTreeSet<_> = listed.chain([self.config.address]).collect();
         let may_be_own = |caller: &Greeting| {
             let names_listed = caller.heard_at.is_some_and(|at| listed.contains(&at));
             self.config.may_survive(caller) && names_listed
         };
-        let all_answer = self.silent(peers).is_empty();
+        let all_reply = self.silent(peers).is_empty();
         self.foreign.clear();
-        for answer in answers.iter().filter(|it| it.is_of_caller()) {
-            let at = answer.first_address().expect("a caller is asked at its address");
-            if answer.greetings().any(may_be_own) {
+        for reply in replies.iter().filter(|it| it.is_of_caller()) {
+            let at = reply.first_address().expect("a caller is asked at its address");
+            if reply.greetings().any(may_be_own) {
                 self.callers.insert(at, now);
-            } else if all_answer {
+            } else if all_reply {
                 self.foreign.insert(at);
             }
         }
@@ -298,7 +298,7 @@ impl Search {
     }
 
     /// See [`Search::awaits_peers`]. Founders may also wait for a node that will only join them.
-    fn expects_founding(&self, peers: &[&Answer], heard: &[Heard<'_>]) -> bool {
+    fn expects_founding(&self, peers: &[&Replies], heard: &[Heard<'_>]) -> bool {
         let knows_past = self.is_orphaned || !self.pasts.is_empty();
         let is_refused = peers.iter().any(|it| it.wrong_secret().is_some());
         if self.config.founding != Founding::Unanimous || knows_past || is_refused {
@@ -309,8 +309,8 @@ impl Search {
     }
 
     /// The peers that have not answered in this round.
-    fn silent(&self, peers: &[&Answer]) -> Vec<String> {
-        let is_silent = |it: &&&Answer| !it.is_complete(self.config.address);
+    fn silent(&self, peers: &[&Replies]) -> Vec<String> {
+        let is_silent = |it: &&&Replies| !it.is_complete(self.config.address);
         peers.iter().filter(is_silent).filter_map(|it| it.peer().cloned()).collect()
     }
 
@@ -327,7 +327,7 @@ impl Search {
     /// Since when this node may found, now that no peer has a ring.
     fn may_found(
         &mut self,
-        peers: &[&Answer],
+        peers: &[&Replies],
         heard: &[Heard<'_>],
         now: Instant,
     ) -> Result<Instant, Wait> {
@@ -374,7 +374,7 @@ impl Search {
     }
 
     /// Whether the flags of this node make it one of the founders.
-    fn is_founder(&self, peers: &[&Answer], heard: &[Heard<'_>]) -> bool {
+    fn is_founder(&self, peers: &[&Replies], heard: &[Heard<'_>]) -> bool {
         let node = self.config.node;
         let greetings = || peers.iter().flat_map(|it| it.greetings());
         if self.given.asks_for_number {
@@ -397,8 +397,8 @@ impl Search {
     fn found(&self, earlier: Option<Heard<'_>>, waited: Span) -> Decision {
         assert!(!self.is_orphaned, "a directory with a past never founds");
         assert!(self.pasts.is_empty(), "no cluster begins anew while a directory shows its past");
-        let patience = Span::millis(1_000 * u64::from(self.config.node.0.saturating_sub(1).min(3)));
-        if earlier.is_none() && !self.config.peers.is_empty() && waited < patience {
+        let timeout = Span::millis(1_000 * u64::from(self.config.node.0.saturating_sub(1).min(3)));
+        if earlier.is_none() && !self.config.peers.is_empty() && waited < timeout {
             return Decision::Wait(Wait::EarlierFounder);
         }
         let has_fellows = self.given.founders > Some(1);

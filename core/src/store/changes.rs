@@ -32,7 +32,7 @@ const CHUNKS: usize = 8;
 /// Values larger than a chunk divided by this are not kept.
 const VALUE_PART: usize = 4;
 /// Values larger than this are never kept, because a turn would have to copy them for a watcher.
-const VALUE_MOST: usize = 256 << 10;
+const MAX_VALUE: usize = 256 << 10;
 /// The length field of a value that is not kept.
 const NO_VALUE: u32 = u32::MAX;
 /// Marks the length field of a shared value.
@@ -89,8 +89,8 @@ pub struct Change<'a> {
 pub struct Changes {
     chunks: VecDeque<Chunk>,
     /// The usual bytes of all chunks. It decides which values are kept, so replicas agree on it.
-    most: usize,
-    /// The bytes of all chunks here: less than `most` on a node with little memory.
+    max: usize,
+    /// The bytes of all chunks here: less than `max` on a node with little memory.
     limit: usize,
     before: Version,
     last: Version,
@@ -107,7 +107,7 @@ struct Chunk {
     records: Vec<u8>,
     long_values: Vec<Blocks>,
     /// The bytes that it may hold, and those of its long values.
-    room: usize,
+    headroom: usize,
     shared: usize,
     /// The version of the last record.
     last: Version,
@@ -125,10 +125,10 @@ impl Chunk {
 }
 
 impl Changes {
-    /// Starts to remember changes later than `before`, in about `most` bytes. With 0, it remembers
+    /// Starts to remember changes later than `before`, in about `max` bytes. With 0, it remembers
     /// none.
-    pub(super) fn begin(most: usize, before: Version) -> Self {
-        Self { most, limit: most, before, last: before, ..Self::default() }
+    pub(super) fn begin(max: usize, before: Version) -> Self {
+        Self { max, limit: max, before, last: before, ..Self::default() }
     }
 
     /// All changes later than this version are remembered.
@@ -142,12 +142,12 @@ impl Changes {
     }
 
     /// The limit for the bytes of all changes.
-    pub(super) fn most(&self) -> usize {
-        self.most
+    pub(super) fn max(&self) -> usize {
+        self.max
     }
 
     pub(super) fn limit(&mut self, bytes: usize) {
-        self.limit = bytes.min(self.most);
+        self.limit = bytes.min(self.max);
         self.shrink_to(self.limit);
     }
 
@@ -161,7 +161,7 @@ impl Changes {
 
     /// Bytes of memory.
     pub fn memory(&self) -> usize {
-        self.chunks.iter().map(|chunk| chunk.room).sum()
+        self.chunks.iter().map(|chunk| chunk.headroom).sum()
     }
 
     /// The changes later than `after`, oldest first; `None` if some of them are forgotten.
@@ -185,7 +185,7 @@ impl Changes {
 
     /// Whether changes are remembered at all.
     pub fn kept(&self) -> bool {
-        self.most > 0
+        self.max > 0
     }
 
     /// Adds a change.
@@ -257,7 +257,7 @@ impl Changes {
     /// Whether a value of this length is kept.
     #[inline(always)]
     fn keeps(&self, length: usize) -> bool {
-        length <= (self.most / CHUNKS / VALUE_PART).min(VALUE_MOST)
+        length <= (self.max / CHUNKS / VALUE_PART).min(MAX_VALUE)
     }
 
     /// The chunk for the next change, whose value has this length. `None` if it fits into none.
@@ -269,14 +269,14 @@ impl Changes {
             self.note_dirty(change.key);
         }
         let size = HEADER + change.key.name.len() + length;
-        if size > self.most / CHUNKS {
+        if size > self.max / CHUNKS {
             self.forget_all(change.version);
             return None;
         }
         self.last = change.version;
-        let room = self.limit / CHUNKS;
-        if self.chunks.back().is_none_or(|it| it.records.len() + it.shared + size > room) {
-            self.begin_chunk(room.max(size));
+        let headroom = self.limit / CHUNKS;
+        if self.chunks.back().is_none_or(|it| it.records.len() + it.shared + size > headroom) {
+            self.begin_chunk(headroom.max(size));
         }
         let chunk = self.chunks.back_mut()?;
         chunk.last = change.version;
@@ -315,17 +315,24 @@ impl Changes {
         self.last = self.chunks.back().map_or(self.before, |chunk| chunk.last.max(self.before));
     }
 
-    fn begin_chunk(&mut self, room: usize) {
-        if let Some(full) = self.chunks.back_mut().filter(|it| it.shared > it.room / CHUNKS) {
+    fn begin_chunk(&mut self, headroom: usize) {
+        if let Some(full) = self.chunks.back_mut().filter(|it| it.shared > it.headroom / CHUNKS) {
             full.records.shrink_to_fit();
         }
-        let mut records = self.shrink_to(self.limit.saturating_sub(room));
+        let mut records = self.shrink_to(self.limit.saturating_sub(headroom));
         records.clear();
-        records.shrink_to(room);
+        records.shrink_to(headroom);
         // Full size at once: growing step by step would allocate and copy repeatedly.
-        records.reserve_exact(room);
+        records.reserve_exact(headroom);
         let (long_values, shared, marks) = Default::default();
-        self.chunks.push_back(Chunk { records, long_values, room, shared, last: self.last, marks });
+        self.chunks.push_back(Chunk {
+            records,
+            long_values,
+            headroom,
+            shared,
+            last: self.last,
+            marks,
+        });
     }
 
     /// Drops the oldest chunks until the others fit. Returns the buffer of the last one dropped.
@@ -450,12 +457,12 @@ mod tests {
     #[test]
     fn values_that_take_long_to_copy_are_omitted_even_if_there_is_room() {
         let mut changes = Changes::begin(1 << 30, Version(0));
-        let value = alloc::vec![b'v'; VALUE_MOST + 1];
+        let value = alloc::vec![b'v'; MAX_VALUE + 1];
         note(&mut changes, set(1, b"k", &value[1..]));
         note(&mut changes, set(2, b"k", &value));
         let found = changes.since(Version(0)).expect("both are remembered");
         let lengths: Vec<_> = found.map(|change| change.value.map(Text::len)).collect();
-        assert_eq!(lengths, [Some(VALUE_MOST), None]);
+        assert_eq!(lengths, [Some(MAX_VALUE), None]);
     }
 
     #[test]

@@ -154,7 +154,7 @@ mod tests {
 
     fn addresses(store: &Store, key: Key<'_>) -> Vec<*const u8> {
         match store.get(key).unwrap().content {
-            Content::Text(text) => text.pieces().map(<[u8]>::as_ptr).collect(),
+            Content::Text(text) => text.chunks().map(<[u8]>::as_ptr).collect(),
             Content::Items(items) => {
                 (0..items.len()).map(|rank| items.at(rank).unwrap().as_ptr()).collect()
             }

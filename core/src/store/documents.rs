@@ -53,7 +53,7 @@ impl Store {
         self.set_content(key, Content::Items(large.items()), expires_at, version);
         let bin = &mut self.table_mut(key.keyspace).waste.documents;
         let replaced = core::mem::replace(bin, waiting);
-        // Otherwise the write has made about as many pieces as it has replaced, and frees them at
+        // Otherwise the write has made about as many chunks as it has replaced, and frees them at
         // once. If they waited, a script could keep a copy of the document for each of its calls.
         if shrinks {
             bin.append(replaced);

@@ -9,7 +9,7 @@
 use alloc::vec::Vec;
 
 use crate::ids::Keyspace;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::Store;
 use crate::store::scan::{Grain, in_order};
 use crate::store::segment::Segment;
@@ -28,24 +28,24 @@ impl Store {
     /// A key of a keyspace that is not expired at `now`. `number` is any random number.
     pub(crate) fn draw(&self, keyspace: Keyspace, number: u64, now: WallTime) -> Option<Vec<u8>> {
         let table = self.table(keyspace).filter(|table| table.len > 0)?;
-        let mut chance = Chance::new(Seed::from_number(number), 0);
+        let mut rng = Rng::new(Seed::from_number(number), 0);
         for _ in 0..TRIES {
-            let Some((segment, slot)) = table.try_seat(&mut chance) else { continue };
+            let Some((segment, slot)) = table.try_seat(&mut rng) else { continue };
             let entry = segment.entry(slot.offset);
             if entry.to_value().ends_at().is_none_or(|at| at > now) {
                 return Some(entry.key.to_vec());
             }
         }
         // A client that deletes keys as it scans them leaves most ranges empty.
-        self.random(keyspace, table.hash_at(chance.up_to(table.len - 1)), now)
+        self.random(keyspace, table.hash_at(rng.up_to(table.len - 1)), now)
     }
 }
 
 impl Table {
     /// The key on a random seat, if there is one.
-    fn try_seat(&self, chance: &mut Chance) -> Option<(&Segment, Slot)> {
+    fn try_seat(&self, rng: &mut Rng) -> Option<(&Segment, Slot)> {
         let ranges = self.len.div_ceil(KEYS_OF_RANGE);
-        let range = chance.up_to(ranges - 1);
+        let range = rng.up_to(ranges - 1);
         let start_of =
             |range| ((u128::from(range) << Grain::Fine.bits()) / u128::from(ranges)) as u64;
         let end = start_of(range + 1);
@@ -55,7 +55,7 @@ impl Table {
             let slots = in_order(segment, from).take_while(|slot| prefix_number(slot.hash) < end);
             keys.extend(slots.map(|slot| (segment, slot)));
         }
-        let seat = chance.up_to(keys.len().max(SEATS) as u64 - 1);
+        let seat = rng.up_to(keys.len().max(SEATS) as u64 - 1);
         keys.get(seat as usize).copied()
     }
 

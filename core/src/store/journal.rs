@@ -43,7 +43,7 @@ pub(super) struct Journal {
     /// Where the events begin that are in neither yet.
     events_from: usize,
     /// The cost that further patches may have.
-    room: usize,
+    headroom: usize,
 }
 
 /// A part of a write.
@@ -99,8 +99,9 @@ impl Store {
 
     /// Begins the journal of a write, or goes on with it in a later turn.
     pub(crate) fn open_journal(&mut self, version: Version) {
-        let room = PATCH_PAGES * self.tables[0].layout.page;
-        let journal = self.journal.get_or_insert(Journal { version, room, ..Journal::default() });
+        let headroom = PATCH_PAGES * self.tables[0].layout.page;
+        let journal =
+            self.journal.get_or_insert(Journal { version, headroom, ..Journal::default() });
         assert_eq!(journal.version, version, "one write ends before the next begins");
         journal.events_from = self.events.noted.len();
         self.changes.hidden = Some(version);
@@ -138,7 +139,7 @@ impl Store {
                 && let Some(Some(Saved { value: Old::Items(earlier), .. })) =
                     journal.present.saved.get_mut(&(key.keyspace, key.name.to_vec()))
             {
-                items.keeping(earlier, &mut journal.room, edit);
+                items.keeping(earlier, &mut journal.headroom, edit);
             } else {
                 edit(items);
             }
@@ -150,7 +151,7 @@ impl Store {
     /// Lets all edits of this write copy their pages.
     #[cfg(test)]
     pub(super) fn forbid_patches(&mut self) {
-        self.journal.as_mut().expect(OPEN).room = 0;
+        self.journal.as_mut().expect(OPEN).headroom = 0;
     }
 
     /// The write goes on in a later turn. Holds its events back until then.

@@ -15,12 +15,12 @@ use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
 use crate::ids::{Key, Keyspace, NodeId};
 use crate::store::Type;
 use crate::store::Version;
+use crate::store::chunks::{Partial, Place};
 use crate::store::collection::{Hashing, Layout, verify};
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::passing::Head;
-use crate::store::pieces::{Partial, Place};
-use crate::store::record::INLINE_MOST;
+use crate::store::record::MAX_INLINE;
 use crate::store::segment::{Entry, Segment};
 use crate::store::slots::prefix;
 use crate::store::table::Directory;
@@ -49,13 +49,13 @@ impl<'a> Chunk<'a> {
     }
 
     fn is_full(&self) -> bool {
-        self.out.len() >= self.end || self.visited >= MOST_VISITED
+        self.out.len() >= self.end || self.visited >= MAX_VISITED
     }
 }
 
 /// Limit for the entries visited for one chunk. Most of them may be newer than the snapshot and not
 /// part of it.
-const MOST_VISITED: usize = 16 << 10;
+const MAX_VISITED: usize = 16 << 10;
 
 /// The reader of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ struct Saved {
     restored_bytes: usize,
 }
 
-/// A large entry, written in pieces.
+/// A large entry, written in chunks.
 #[derive(Debug)]
 struct LargeEntry {
     deadline: Deadline,
@@ -305,23 +305,23 @@ const SMALL_KEPT: usize = 1 << 20;
 
 /// Flag of an entry: a deadline follows the version.
 const HAS_DEADLINE: u8 = 1;
-/// Flag of an entry: key and value follow in pieces.
+/// Flag of an entry: key and value follow in chunks.
 const IS_LARGE: u8 = 2;
 /// Flag of a large entry: the value is a collection in trees, or a sparse string.
 const HAS_TREES: u8 = 4;
 /// The kind of the value has the three bits above these flags.
 const KIND_SHIFT: u32 = 3;
-/// Flag of a document in trees, from level 17 on: it has [`Hashing::Pieces`].
-const IS_HASHED_BY_PIECES: u8 = 64;
+/// Flag of a document in trees, from level 17 on: it has [`Hashing::Chunks`].
+const IS_HASHED_BY_CHUNKS: u8 = 64;
 
 /// Bytes of an encoded entry without key, value and deadline.
 const FIXED: usize = 18;
 const DEADLINE: usize = 6;
-/// The smallest piece that is worth its length field.
-const LEAST_PIECE: usize = 64;
+/// The smallest chunk that is worth its length field.
+const MIN_CHUNK: usize = 64;
 
 fn is_large(entry: &Entry<'_>) -> bool {
-    let short = |value: &[u8]| entry.key.len() + value.len() <= INLINE_MOST;
+    let short = |value: &[u8]| entry.key.len() + value.len() <= MAX_INLINE;
     !entry.content.contiguous().is_some_and(short)
 }
 
@@ -330,33 +330,33 @@ fn size_of_entry(entry: &Entry<'_>) -> usize {
 }
 
 impl LargeEntry {
-    /// Writes more pieces. Returns whether the entry is complete.
+    /// Writes more chunks. Returns whether the entry is complete.
     fn write(&mut self, keyspace: Keyspace, chunk: &mut Chunk<'_>) -> bool {
         let mut written = match self.written {
             Some(written) => written,
-            None if !chunk.fits(FIXED + DEADLINE + LEAST_PIECE) => return false,
+            None if !chunk.fits(FIXED + DEADLINE + MIN_CHUNK) => return false,
             None => {
                 let flags = IS_LARGE | if self.value.has_trees() { HAS_TREES } else { 0 };
                 let flags = flags | (self.value.content().value_type() as u8) << KIND_SHIFT;
                 let flags =
-                    flags | if self.value.is_hashed_by_pieces() { IS_HASHED_BY_PIECES } else { 0 };
+                    flags | if self.value.is_hashed_by_chunks() { IS_HASHED_BY_CHUNKS } else { 0 };
                 put_header(chunk.out, keyspace, flags, self.deadline, self.version);
                 put_u32(chunk.out, self.key.len() as u32);
                 put_u64(chunk.out, self.len as u64);
                 0
             }
         };
-        while written < self.len && chunk.fits(LEAST_PIECE) {
-            let room = chunk.end.saturating_sub(chunk.out.len() + 4).max(LEAST_PIECE - 4);
+        while written < self.len && chunk.fits(MIN_CHUNK) {
+            let headroom = chunk.end.saturating_sub(chunk.out.len() + 4).max(MIN_CHUNK - 4);
             let start = chunk.out.len();
             put_u32(chunk.out, 0);
             match self.key.get(written..).filter(|rest| !rest.is_empty()) {
-                Some(rest) => chunk.out.extend_from_slice(&rest[..rest.len().min(room)]),
-                None => self.value.read(&mut self.place, room, chunk.out),
+                Some(rest) => chunk.out.extend_from_slice(&rest[..rest.len().min(headroom)]),
+                None => self.value.read(&mut self.place, headroom, chunk.out),
             }
-            let piece = chunk.out.len() - start - 4;
-            chunk.out[start..start + 4].copy_from_slice(&(piece as u32).to_le_bytes());
-            written += piece;
+            let part = chunk.out.len() - start - 4;
+            chunk.out[start..start + 4].copy_from_slice(&(part as u32).to_le_bytes());
+            written += part;
         }
         self.written = Some(written);
         written == self.len
@@ -391,11 +391,11 @@ fn put_entry(out: &mut Vec<u8>, keyspace: Keyspace, entry: &Entry<'_>) {
 pub(super) enum SnapshotItem<'a> {
     /// A small entry.
     Entry(Keyspace, Entry<'a>),
-    /// The header of a large entry, whose key and value follow in pieces.
+    /// The header of a large entry, whose key and value follow in chunks.
     LargeEntry(PartialEntry),
 }
 
-/// A large entry of which pieces are missing.
+/// A large entry of which chunks are missing.
 #[derive(Debug)]
 pub(super) struct PartialEntry {
     pub(super) keyspace: Keyspace,
@@ -414,27 +414,27 @@ impl PartialEntry {
         self.remaining
     }
 
-    /// Reads the next piece.
+    /// Reads the next chunk.
     pub(super) fn take(
         &mut self,
         reader: &mut Reader<'_>,
         layout: Layout,
     ) -> Result<(), Malformed> {
-        let piece = self.next_piece(reader)?;
-        self.value.take(piece, layout)
+        let chunk = self.next_chunk(reader)?;
+        self.value.take(chunk, layout)
     }
 
-    /// Reads the next piece, and leaves its bytes of the value to the caller.
-    pub(super) fn next_piece<'a>(
+    /// Reads the next chunk, and leaves its bytes of the value to the caller.
+    pub(super) fn next_chunk<'a>(
         &mut self,
         reader: &mut Reader<'a>,
     ) -> Result<&'a [u8], Malformed> {
-        let piece = reader.bytes()?;
-        if piece.is_empty() || piece.len() > self.remaining {
+        let chunk = reader.bytes()?;
+        if chunk.is_empty() || chunk.len() > self.remaining {
             return Err(Malformed);
         }
-        self.remaining -= piece.len();
-        let (key, value) = piece.split_at(piece.len().min(self.key_len - self.key.len()));
+        self.remaining -= chunk.len();
+        let (key, value) = chunk.split_at(chunk.len().min(self.key_len - self.key.len()));
         self.key.extend_from_slice(key);
         Ok(value)
     }
@@ -466,11 +466,11 @@ impl PartialEntry {
 pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>, Malformed> {
     let keyspace = Keyspace(reader.u8()?);
     let flags = reader.u8()?;
-    let kind = Type::numbered((flags & !IS_HASHED_BY_PIECES) >> KIND_SHIFT).ok_or(Malformed)?;
+    let kind = Type::numbered((flags & !IS_HASHED_BY_CHUNKS) >> KIND_SHIFT).ok_or(Malformed)?;
     let has_trees = flags & HAS_TREES != 0;
-    let hashing = match flags & IS_HASHED_BY_PIECES {
+    let hashing = match flags & IS_HASHED_BY_CHUNKS {
         0 => Hashing::Whole,
-        _ if has_trees && kind == Type::Json => Hashing::Pieces,
+        _ if has_trees && kind == Type::Json => Hashing::Chunks,
         _ => return Err(Malformed),
     };
     if keyspace > Keyspace::SCRIPTS || (has_trees && flags & IS_LARGE == 0) {

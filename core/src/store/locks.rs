@@ -25,7 +25,7 @@ pub(crate) struct LockSet<'a>(pub(crate) &'a [u8]);
 
 impl<'a> LockSet<'a> {
     /// A batch with more keys in a partition locks all of it.
-    const MOST: usize = 2_048;
+    const MAX: usize = 2_048;
 
     /// The lock of a name, in all keyspaces.
     #[inline(always)]
@@ -34,13 +34,13 @@ impl<'a> LockSet<'a> {
     }
 
     pub(crate) fn encode(hashes: &BTreeSet<u32>) -> Vec<u8> {
-        let listed = hashes.iter().filter(|_| hashes.len() <= Self::MOST);
+        let listed = hashes.iter().filter(|_| hashes.len() <= Self::MAX);
         listed.flat_map(|hash| hash.to_be_bytes()).collect()
     }
 
     pub(crate) fn is_valid(self) -> bool {
         let (hashes, rest) = self.0.as_chunks::<4>();
-        rest.is_empty() && hashes.len() <= Self::MOST && hashes.is_sorted()
+        rest.is_empty() && hashes.len() <= Self::MAX && hashes.is_sorted()
     }
 
     pub(crate) fn covers_all(self) -> bool {

@@ -6,6 +6,7 @@
 
 mod changes;
 mod check;
+mod chunks;
 mod closed;
 mod collection;
 mod content;
@@ -28,7 +29,6 @@ mod order;
 mod part;
 mod passing;
 mod patch;
-mod pieces;
 mod prefetch;
 mod record;
 mod removals;
@@ -79,7 +79,7 @@ pub(crate) use order::Due;
 pub(crate) use passing::{ChunkReader, Head, Passing};
 pub(crate) use patch::{Baseline, Patch};
 pub(crate) use prefetch::{Prefetch, TOGETHER};
-use record::INLINE_MOST;
+use record::MAX_INLINE;
 pub(crate) use retime::retime;
 pub(crate) use sample::Sampling;
 pub(crate) use scan::Grain;
@@ -184,7 +184,7 @@ pub struct Store {
     loading: snapshot::Loading,
     /// The shadows that have begun and not ended.
     shadows: Vec<u64>,
-    /// See [`Store::pin_chance`].
+    /// See [`Store::pin_seed`].
     pinned: Option<Version>,
     /// In a part: the other keys of the whole store, if that has lent them.
     borrowed: Option<Box<Self>>,
@@ -209,17 +209,17 @@ impl Store {
         Self::sized(SEGMENT_ENTRIES.within(limits), layout)
     }
 
-    /// An empty store whose segments split beyond `most` entries. No result depends on `most`;
+    /// An empty store whose segments split beyond `max` entries. No result depends on `max`;
     /// tests choose small ones to get many splits.
     #[cfg(test)]
-    pub(crate) fn with_segments_of(secret: u64, most: usize) -> Self {
+    pub(crate) fn with_segments_of(secret: u64, max: usize) -> Self {
         let layout = Self::new(secret).tables[0].layout;
-        Self::sized(most, layout)
+        Self::sized(max, layout)
     }
 
-    fn sized(most: usize, layout: Layout) -> Self {
+    fn sized(max: usize, layout: Layout) -> Self {
         Self {
-            tables: vec![Table::new(Keyspace(0), most, layout)],
+            tables: vec![Table::new(Keyspace(0), max, layout)],
             changed: 0,
             expiring: 0,
             filled: 0,
@@ -237,9 +237,9 @@ impl Store {
         }
     }
 
-    /// Remembers changes later than `before` from now on, in about `most` bytes.
-    pub fn remember_changes(&mut self, most: usize, before: Version) {
-        self.changes = Changes::begin(most, before);
+    /// Remembers changes later than `before` from now on, in about `max` bytes.
+    pub fn remember_changes(&mut self, max: usize, before: Version) {
+        self.changes = Changes::begin(max, before);
     }
 
     /// Lets the latest changes take less memory than usual. The history is shorter then, but each
@@ -292,7 +292,7 @@ impl Store {
     ) {
         let deadline = Deadline::new(expires_at);
         self.table_mut(key.keyspace).set(Entry { key: key.name, content, deadline, version });
-        if matches!(content, Content::Text(text) if key.name.len() + text.len() > INLINE_MOST) {
+        if matches!(content, Content::Text(text) if key.name.len() + text.len() > MAX_INLINE) {
             return self.note_long_string(key, deadline.time(), version);
         }
         self.changes.note_content(key, content, deadline.time(), version);
@@ -397,13 +397,13 @@ impl Store {
     }
 
     /// A random number for a write. All replicas get the same, and no client can foresee it.
-    pub fn chance(&self, version: Version) -> u64 {
+    pub fn seed(&self, version: Version) -> u64 {
         let version = self.pinned.unwrap_or(version);
         xxh3_64_with_seed(&version.0.to_le_bytes(), self.tables[0].layout.seed)
     }
 
     /// Lets a write draw its random number from this version, because its draft lacks the real one.
-    pub(crate) fn pin_chance(&mut self, version: Option<Version>) {
+    pub(crate) fn pin_seed(&mut self, version: Option<Version>) {
         self.pinned = version;
     }
 
@@ -535,11 +535,11 @@ impl Store {
         self.table(keyspace)?.first_deadline()?.0.time()
     }
 
-    /// Removes at most `most` keys and fields that have ended. Returns the number of keys. The
+    /// Removes at most `max` keys and fields that have ended. Returns the number of keys. The
     /// order is total and the same on every replica: by deadline, then hash, keyspace and name.
     /// The fields of a hash that have ended go together.
-    pub fn expire(&mut self, now: WallTime, most: u32, version: Version) -> u32 {
-        let mut left = most as usize;
+    pub fn expire(&mut self, now: WallTime, max: u32, version: Version) -> u32 {
+        let mut left = max as usize;
         let mut removed = 0;
         let mut name = Vec::new();
         while left > 0 {

@@ -66,16 +66,16 @@ impl Store {
         items.by_hash(self.tables[0].layout.seed, cursor)
     }
 
-    /// An upper estimate of the keys and fields that have ended at `now`, up to `most`.
-    pub(crate) fn overdue(&self, now: WallTime, most: usize) -> usize {
+    /// An upper estimate of the keys and fields that have ended at `now`, up to `max`.
+    pub(crate) fn overdue(&self, now: WallTime, max: usize) -> usize {
         let now = Deadline::new(Some(now));
         let mut count = 0;
         for table in &self.tables {
-            count += table.overdue_keys(now, most.saturating_sub(count));
+            count += table.overdue_keys(now, max.saturating_sub(count));
             for (number, fields) in table.overdue_hashes(now).enumerate() {
                 count += fields;
-                if count >= most || number == HASHES_COUNTED {
-                    return most;
+                if count >= max || number == HASHES_COUNTED {
+                    return max;
                 }
             }
         }

@@ -10,7 +10,7 @@ use crate::store::deadline::Deadline;
 use crate::store::events::EVENTS_SETTING;
 use crate::store::locks::LOCKS;
 use crate::store::offset::OFFSET;
-use crate::store::record::INLINE_MOST;
+use crate::store::record::MAX_INLINE;
 use crate::store::removals::{TRACING, hidden, witnesses};
 use crate::store::retention::RETENTION;
 use crate::store::segment::Entry;
@@ -22,7 +22,7 @@ impl Store {
     #[must_use]
     pub fn part<'k>(&self, keys: impl Iterator<Item = Key<'k>>) -> Self {
         let mut part = Self::sized(self.tables[0].segment_entries, self.tables[0].layout);
-        part.changes = Changes::begin(self.changes.most(), self.changes.last());
+        part.changes = Changes::begin(self.changes.max(), self.changes.last());
         let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
         for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING, BUILT, RETENTION]) {
@@ -34,23 +34,23 @@ impl Store {
         part
     }
 
-    /// A snapshot in one chunk of all that a draft of these keys reads, if it fits in `most` bytes.
-    pub(crate) fn excerpt(&self, keys: &[Key<'_>], most: usize) -> Option<Vec<u8>> {
+    /// A snapshot in one chunk of all that a draft of these keys reads, if it fits in `max` bytes.
+    pub(crate) fn excerpt(&self, keys: &[Key<'_>], max: usize) -> Option<Vec<u8>> {
         let values = keys.iter().filter_map(|key| self.get(*key));
-        if values.map(|value| value.content.bytes()).sum::<usize>() > most {
+        if values.map(|value| value.content.bytes()).sum::<usize>() > max {
             return None;
         }
         let mut part = self.part(keys.iter().copied().chain([LOCKS, CLOSED]));
         let mut chunk = Vec::new();
         part.begin_snapshot(Version(u64::MAX));
-        part.snapshot_chunk(&mut chunk, most).then_some(chunk)
+        part.snapshot_chunk(&mut chunk, max).then_some(chunk)
     }
 
     /// Adds a key of another store to a part that lacks it.
     pub(crate) fn share_key(&mut self, key: Key<'_>, from: &Self) {
         match from.entry(key) {
             Some(entry @ Entry { content: Content::Text(Text::Whole(text)), .. })
-                if text.len() > INLINE_MOST =>
+                if text.len() > MAX_INLINE =>
             {
                 let content = from.shared_content(key);
                 self.table_mut(key.keyspace).set(Entry { key: key.name, content, ..entry });

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
+use crate::store::chunks::LENGTH;
 use crate::store::collection::is_item;
 use crate::store::keyspace_snapshot::{PartialEntry, SnapshotItem, take_entry};
-use crate::store::pieces::LENGTH;
 use crate::store::segment::Entry;
 use crate::store::snapshot::FORMAT;
 use crate::store::text::expand_block;
@@ -21,7 +21,7 @@ pub(crate) enum Passing<'a> {
     /// A key with a small value.
     Whole(Key<'a>, Value<'a>),
     /// The next item of a large collection. A long string, or the text of a module, passes as
-    /// pieces of any length instead.
+    /// chunks of any length instead.
     Item(Head<'a>, &'a [u8]),
     /// The large value has passed.
     End,
@@ -45,7 +45,7 @@ impl Value<'_> {
         }
         let head = Head { key, value_type: self.content.value_type(), expires_at: self.expires_at };
         match self.content {
-            Content::Text(text) => text.pieces().try_for_each(|it| visit(Passing::Item(head, it))),
+            Content::Text(text) => text.chunks().try_for_each(|it| visit(Passing::Item(head, it))),
             Content::Items(items) if let Some(tree) = items.tree() => {
                 visit(Passing::Item(head, &tree.root().text()))
             }
@@ -111,7 +111,7 @@ impl ChunkReader {
         is_due.then(|| core::mem::take(self).hidden)
     }
 
-    /// Takes the next piece of an entry that passes in parts.
+    /// Takes the next chunk of an entry that passes in parts.
     fn cut<E: From<Malformed>>(
         &mut self,
         mut entry: PartialEntry,
@@ -119,9 +119,9 @@ impl ChunkReader {
         reader: &mut Reader<'_>,
         visit: &mut Visit<'_, E>,
     ) -> Result<(), E> {
-        let piece = entry.next_piece(reader)?;
+        let chunk = entry.next_chunk(reader)?;
         if let Some(head) = entry.head() {
-            cutter.take(head, entry.form().1, piece, visit)?;
+            cutter.take(head, entry.form().1, chunk, visit)?;
         }
         if entry.remaining() > 0 {
             self.open = Some((entry, cutter));
@@ -130,7 +130,7 @@ impl ChunkReader {
         if cutter.item.is_empty() { visit(Passing::End) } else { Err(Malformed.into()) }
     }
 
-    /// Takes the next piece of an entry that is put together.
+    /// Takes the next chunk of an entry that is put together.
     fn collect<E: From<Malformed>>(
         &mut self,
         mut entry: PartialEntry,
@@ -182,23 +182,23 @@ impl Cutter {
         &mut self,
         head: Head<'_>,
         has_trees: bool,
-        mut piece: &[u8],
+        mut chunk: &[u8],
         visit: &mut Visit<'_, E>,
     ) -> Result<(), E> {
         if !has_trees {
-            return visit(Passing::Item(head, piece));
+            return visit(Passing::Item(head, chunk));
         }
         if head.value_type.is_of_module() {
-            let length = piece.len().min(LENGTH - self.passed);
+            let length = chunk.len().min(LENGTH - self.passed);
             self.passed += length;
-            return visit(Passing::Item(head, &piece[length..]));
+            return visit(Passing::Item(head, &chunk[length..]));
         }
-        while !piece.is_empty() {
+        while !chunk.is_empty() {
             let missing = self.missing();
-            let (part, rest) = piece.split_at(piece.len().min(missing));
+            let (part, rest) = chunk.split_at(chunk.len().min(missing));
             self.item.try_reserve_exact(missing).map_err(|_| Malformed)?;
             self.item.extend_from_slice(part);
-            piece = rest;
+            chunk = rest;
             if self.missing() == 0 {
                 self.pass_item(head, visit)?;
             }

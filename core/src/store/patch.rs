@@ -87,13 +87,13 @@ impl Store {
 }
 
 impl Patch {
-    /// Appends the next record, of about the cost `most`. Returns its cost, and whether it is the
+    /// Appends the next record, of about the cost `max`. Returns its cost, and whether it is the
     /// last one.
-    pub(crate) fn export(&mut self, key: Key<'_>, most: usize, out: &mut Vec<u8>) -> (usize, bool) {
+    pub(crate) fn export(&mut self, key: Key<'_>, max: usize, out: &mut Vec<u8>) -> (usize, bool) {
         if let (Body::Text(old), Body::Text(new)) = (&self.old, &self.new)
             && new.text().sparse().is_some()
         {
-            let record = new.export(Some(old), (key, self.expires_at), self.offset, most, out);
+            let record = new.export(Some(old), (key, self.expires_at), self.offset, max, out);
             self.offset = record.rest.unwrap_or(self.offset);
             return (record.cost, record.rest.is_none());
         }
@@ -101,13 +101,13 @@ impl Patch {
         let (work, is_last) = match (&self.old, &self.new) {
             (Body::Text(old), Body::Text(new)) => {
                 let changed = new.next_unshared(old, self.offset);
-                let end = changed.end.min(changed.start.saturating_add(most));
+                let end = changed.end.min(changed.start.saturating_add(max));
                 put_u64(out, changed.start as u64);
                 new.text().range(changed.start, end).for_each(|it| out.extend_from_slice(it));
                 self.offset = end;
                 (0, end == new.text().len())
             }
-            (Body::Items(old), Body::Items(new)) => self.comparison.put_body([old, new], most, out),
+            (Body::Items(old), Body::Items(new)) => self.comparison.put_body([old, new], max, out),
             _ => unreachable!("both versions have one kind"),
         };
         (record.end(self.expires_at, out) + ITEM_COST + work, is_last)
@@ -119,7 +119,7 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::rng::{Chance, Seed};
+    use crate::rng::{Rng, Seed};
     use crate::store::{Edit, Field, Score, Type};
 
     const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"k" };
@@ -129,17 +129,17 @@ mod tests {
         source: Store,
         copy: Store,
         baseline: Option<Baseline>,
-        chance: Chance,
+        rng: Rng,
     }
 
     impl Pair {
         fn new(page: usize) -> Self {
             let [source, copy] = [page, 2 * page].map(|page| Store::with_layout(1, 0, page));
-            Self { source, copy, baseline: None, chance: Chance::new(Seed::from_number(1), 0) }
+            Self { source, copy, baseline: None, rng: Rng::new(Seed::from_number(1), 0) }
         }
 
         /// Brings the copy up to date. Returns the cost, if a patch has done that.
-        fn catch_up(&mut self, most: usize) -> Option<usize> {
+        fn catch_up(&mut self, max: usize) -> Option<usize> {
             let old = core::mem::replace(&mut self.baseline, self.source.baseline(KEY));
             let patch = old.and_then(|old| self.source.patch_since(KEY, old).ok());
             let mut records = Vec::new();
@@ -147,7 +147,7 @@ mod tests {
             if let Some(mut patch) = patch {
                 let mut is_done = false;
                 while !is_done {
-                    let (more, is_last) = patch.export(KEY, most, &mut records);
+                    let (more, is_last) = patch.export(KEY, max, &mut records);
                     cost = Some(cost.unwrap_or(0) + more);
                     is_done = is_last;
                 }
@@ -161,19 +161,19 @@ mod tests {
         }
 
         fn edit(&mut self, kind: Type, times: u64, names: u64) {
-            let chance = &mut self.chance;
+            let rng = &mut self.rng;
             self.source.edit(KEY, kind, None, Version(0), &mut |edit| {
-                (0..times).for_each(|_| change(edit, names, chance));
+                (0..times).for_each(|_| change(edit, names, rng));
             });
         }
     }
 
-    fn change(edit: &mut Edit<'_>, names: u64, chance: &mut Chance) {
-        let name = chance.up_to(names).to_le_bytes();
-        let number = chance.up_to(9);
+    fn change(edit: &mut Edit<'_>, names: u64, rng: &mut Rng) {
+        let name = rng.up_to(names).to_le_bytes();
+        let number = rng.up_to(9);
         let len = edit.items().len();
         let mut item = Vec::new();
-        let rank = [0, len, chance.up_to(len as u64) as usize][chance.up_to(2) as usize];
+        let rank = [0, len, rng.up_to(len as u64) as usize][rng.up_to(2) as usize];
         match (edit.items().value_type(), number) {
             (Type::List, 0) => edit.remove_at(rank..len.min(rank + 3)),
             (Type::List, 1) if rank < len => edit.replace_at(rank, &name),
@@ -197,12 +197,12 @@ mod tests {
             let mut pair = Pair::new(96);
             let mut patched = 0;
             for round in 0..200 {
-                let times = [0, 1, 5, 60][pair.chance.up_to(3) as usize];
+                let times = [0, 1, 5, 60][pair.rng.up_to(3) as usize];
                 if round % 50 == 49 {
                     pair.source.remove(KEY, Version(0));
                 }
                 pair.edit(kind, if round % 50 == 49 { 900 } else { times }, 500);
-                let deadline = pair.chance.chance(1, 2).then_some(WallTime(round + 1));
+                let deadline = pair.rng.chance(1, 2).then_some(WallTime(round + 1));
                 pair.source.set_expiry(KEY, deadline, Version(0));
                 patched +=
                     u32::from(pair.catch_up([1, 500, usize::MAX][round as usize % 3]).is_some());
@@ -217,8 +217,8 @@ mod tests {
         pair.source.set(KEY, &vec![0; 50_000], None, Version(0));
         assert_eq!(pair.catch_up(1), None);
         for round in 0..60 {
-            let at = pair.chance.up_to(50_000 + 2_000 * round);
-            let len = pair.chance.up_to(20_000);
+            let at = pair.rng.up_to(50_000 + 2_000 * round);
+            let len = pair.rng.up_to(20_000);
             let deadline = (round % 2 == 0).then_some(WallTime(round + 1));
             pair.source.splice(
                 KEY,

@@ -9,7 +9,7 @@ use crate::store::segment::Segment;
 pub(crate) const TOGETHER: usize = 16;
 
 /// A table with fewer segments stays in the caches.
-const LEAST_SEGMENTS: usize = 4;
+const MIN_SEGMENTS: usize = 4;
 
 /// A key whose cell is being loaded.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ impl Store {
     #[inline(always)]
     pub(crate) fn prefetch(&self, key: Key<'_>) -> Option<Prefetch<'_>> {
         let table = self.table(key.keyspace)?;
-        if table.directory.segments.len() < LEAST_SEGMENTS {
+        if table.directory.segments.len() < MIN_SEGMENTS {
             return None;
         }
         let hash = table.hasher.hash_key(key.name);

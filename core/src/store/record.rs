@@ -21,15 +21,15 @@ pub(super) const HASHED_FROM: usize = 4;
 pub(super) const LARGE_INDEX: usize = 4;
 /// Up to this many bytes, key and value are stored in the arena. For longer ones, copying them at
 /// each compaction costs more than a separate allocation.
-pub(super) const INLINE_MOST: usize = 4096;
+pub(super) const MAX_INLINE: usize = 4096;
 
 /// The length of the value of a large entry.
 const LARGE: u16 = u16::MAX;
 /// Bits of the capacity. The kind has those above.
-const ROOM_BITS: u32 = 13;
+const HEADROOM_BITS: u32 = 13;
 
 // Growing values get a quarter more capacity than they need, which must fit beside the kind.
-const _: () = assert!(INLINE_MOST + INLINE_MOST / 4 < 1 << ROOM_BITS);
+const _: () = assert!(MAX_INLINE + MAX_INLINE / 4 < 1 << HEADROOM_BITS);
 
 /// The fixed part of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(super) struct Header {
     pub(super) large: bool,
     /// The kind of the value; for a large entry, the value itself has it.
     pub(super) kind: Type,
-    pub(super) room: u16,
+    pub(super) headroom: u16,
     pub(super) value_len: u16,
     pub(super) version: Version,
     pub(super) deadline: Deadline,
@@ -47,13 +47,13 @@ pub(super) struct Header {
 impl Header {
     pub(super) fn read(record: &[u8]) -> Self {
         let record: &[u8; HEADER] = record.first_chunk().expect("every record has a header");
-        let room = u16::from_le_bytes([record[0], record[1]]);
+        let headroom = u16::from_le_bytes([record[0], record[1]]);
         let value_len = u16::from_le_bytes([record[2], record[3]]);
         let large = value_len == LARGE;
         Self {
             large,
-            kind: Type::numbered((room >> ROOM_BITS) as u8).expect("a record has a kind"),
-            room: room & ((1 << ROOM_BITS) - 1),
+            kind: Type::numbered((headroom >> HEADROOM_BITS) as u8).expect("a record has a kind"),
+            headroom: headroom & ((1 << HEADROOM_BITS) - 1),
             value_len: if large { 0 } else { value_len },
             version: Version(u64::from_le_bytes([
                 record[4], record[5], record[6], record[7], record[8], record[9], record[10],
@@ -68,9 +68,9 @@ impl Header {
 
     pub(super) fn to_bytes(self) -> [u8; HEADER] {
         let mut bytes = [0; HEADER];
-        let room = self.room | (self.kind as u16) << ROOM_BITS;
+        let headroom = self.headroom | (self.kind as u16) << HEADROOM_BITS;
         let value_len = if self.large { LARGE } else { self.value_len };
-        bytes[0..2].copy_from_slice(&room.to_le_bytes());
+        bytes[0..2].copy_from_slice(&headroom.to_le_bytes());
         bytes[2..4].copy_from_slice(&value_len.to_le_bytes());
         bytes[4..12].copy_from_slice(&self.version.0.to_le_bytes());
         bytes[12..18].copy_from_slice(&self.deadline.to_bytes());
@@ -89,7 +89,7 @@ impl Header {
         if self.large {
             HEADER + LARGE_INDEX
         } else {
-            HEADER + self.key_len as usize + self.room as usize
+            HEADER + self.key_len as usize + self.headroom as usize
         }
     }
 }

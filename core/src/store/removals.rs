@@ -20,7 +20,7 @@ pub(super) const TRACING: Key<'_> = hidden(b"removals");
 const BUCKETS: u16 = 1_024;
 const BUCKET_TRACES: usize = 16;
 /// A flush of more keys leaves one mark for its keyspace, because a scan would hold up the turn.
-const MOST_FLUSHED: u64 = 1_024;
+const MAX_FLUSHED: u64 = 1_024;
 
 /// `version u64 | fingerprint u32`. It is big-endian, so traces sort by version.
 type Trace = [u8; 12];
@@ -115,7 +115,7 @@ impl Store {
         if !self.traces_removals() {
             return;
         }
-        if self.len(keyspace) > MOST_FLUSHED {
+        if self.len(keyspace) > MAX_FLUSHED {
             return self.set_unlisted(hidden(&flush_mark(keyspace)), b"", version);
         }
         let mut keys = Vec::new();

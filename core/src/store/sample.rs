@@ -97,8 +97,8 @@ impl<'s> Sample<'s> {
 
         let rest = ranked.as_slice();
         let name_bytes: usize = rest.iter().map(|entry| entry.key.len()).sum();
-        let most = rest.len().div_ceil(1 + name_bytes / NAME_BYTES);
-        let count = sampling.share(rest.len(), table).max(TOP).min(most);
+        let max = rest.len().div_ceil(1 + name_bytes / NAME_BYTES);
+        let count = sampling.share(rest.len(), table).max(TOP).min(max);
         let middles = (0..count).map(|at| rest[(2 * at + 1) * rest.len() / (2 * count)]);
         let names: Vec<_> = middles.map(|entry| &*entry.key).collect();
         self.add(&names, rest.len(), sampling.prefix);

@@ -102,17 +102,17 @@ impl Store {
     }
 
     /// A random key of a keyspace that is not expired at `now`: the first whose hash is at or after
-    /// `chance`, any random number. It is the same at every replica. A key behind a wide gap
+    /// `rng`, any random number. It is the same at every replica. A key behind a wide gap
     /// between hashes comes more often than others.
-    pub fn random(&self, keyspace: Keyspace, chance: u64, now: WallTime) -> Option<Vec<u8>> {
+    pub fn random(&self, keyspace: Keyspace, rng: u64, now: WallTime) -> Option<Vec<u8>> {
         let table = self.table(keyspace)?;
         if table.len == 0 {
             return None;
         }
         // If no live key follows in its segment, the search continues through the whole table once.
-        let chosen = table.directory.segment(chance)?;
+        let chosen = table.directory.segment(rng)?;
         let is_live = |value: Value<'_>| value.ends_at().is_none_or(|at| at > now);
-        for slot in in_order(chosen, chance) {
+        for slot in in_order(chosen, rng) {
             let entry = chosen.entry(slot.offset);
             if is_live(entry.to_value()) {
                 return Some(entry.key.to_vec());

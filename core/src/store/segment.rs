@@ -11,7 +11,7 @@ use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
 use crate::store::large::{Large, LargeEntry};
-use crate::store::record::{HASHED_FROM, HEADER, Header, INLINE_MOST, LARGE_INDEX};
+use crate::store::record::{HASHED_FROM, HEADER, Header, LARGE_INDEX, MAX_INLINE};
 use crate::store::segment::arena::{KEPT_WHEN_EMPTY, arena_size};
 use crate::store::slots::{OFFSET_LIMIT, Slot, Slots};
 use crate::store::waste::Waste;
@@ -197,7 +197,7 @@ impl Segment {
         let content = value.content();
         let kind = content.value_type();
         // A short entry may be stored here too; its hash must be the same as in an arena.
-        let short = content.contiguous().filter(|value| key.len() + value.len() <= INLINE_MOST);
+        let short = content.contiguous().filter(|value| key.len() + value.len() <= MAX_INLINE);
         match (short, value) {
             (Some(value), _) => hasher.hash_parts(kind, fixed, key, value),
             (None, Body::Text(blocks)) => {
@@ -231,7 +231,7 @@ impl Segment {
         let inline = self.inline(entry);
         if let Some(value) = inline
             && !header.large
-            && value.len() <= header.room as usize
+            && value.len() <= header.headroom as usize
         {
             self.overwrite_in_place(slot.offset, header, entry, value);
             return slot.offset;
@@ -247,7 +247,7 @@ impl Segment {
         }
         // A value that has grown may grow again, so it gets a quarter more capacity than it needs.
         let len = inline.map_or(0, <[u8]>::len);
-        let slack = if len > header.room as usize { len / 4 } else { 0 };
+        let slack = if len > header.headroom as usize { len / 4 } else { 0 };
         let offset = self.append(entry, slack);
         // A compaction may have moved the old record.
         let old = self.slots.offset_at(slot.index);
@@ -318,7 +318,7 @@ impl Segment {
             return slot.offset;
         }
         let whole = header.key_len as usize + end;
-        if end <= header.room as usize && self.has_room_for(whole) {
+        if end <= header.headroom as usize && self.has_headroom_for(whole) {
             let value = slot.offset + HEADER + header.key_len as usize;
             let value_len = (header.value_len as usize).max(end);
             if at > header.value_len as usize {
@@ -405,7 +405,7 @@ impl Segment {
             let header = self.header(slot.offset);
             live += header.size();
             large += usize::from(header.large);
-            assert!(header.value_len <= header.room, "a value exceeds its capacity");
+            assert!(header.value_len <= header.headroom, "a value exceeds its capacity");
         }
         assert_eq!(live + self.wasted, self.arena.len(), "the waste count of the arena is wrong");
         assert_eq!(large, self.large.len(), "a large entry has no record");
@@ -444,13 +444,13 @@ impl Segment {
     /// The bytes of the value if the arena may hold them.
     fn inline<'a>(&self, entry: Entry<'a>) -> Option<&'a [u8]> {
         let value = entry.content.contiguous()?;
-        self.has_room_for(entry.key.len() + value.len()).then_some(value)
+        self.has_headroom_for(entry.key.len() + value.len()).then_some(value)
     }
 
     /// Whether an entry of `whole` bytes may be stored in the arena. Cells can only address a
     /// limited arena, so a nearly full one takes only the short records of large entries.
-    fn has_room_for(&self, whole: usize) -> bool {
-        whole <= INLINE_MOST && self.live_bytes() < OFFSET_LIMIT / 2
+    fn has_headroom_for(&self, whole: usize) -> bool {
+        whole <= MAX_INLINE && self.live_bytes() < OFFSET_LIMIT / 2
     }
 
     #[inline(always)]
@@ -461,11 +461,11 @@ impl Segment {
         entry: Entry<'_>,
         value: &[u8],
     ) {
-        let mut room = header.room;
+        let mut headroom = header.headroom;
         // Capacity that is mostly unused is given up; the next compaction reclaims it.
-        if value.len() * 2 + SLACK_KEPT < room as usize {
-            self.wasted += room as usize - value.len();
-            room = value.len() as u16;
+        if value.len() * 2 + SLACK_KEPT < headroom as usize {
+            self.wasted += headroom as usize - value.len();
+            headroom = value.len() as u16;
         }
         let start = offset + HEADER + header.key_len as usize;
         self.arena[start..start + value.len()].copy_from_slice(value);
@@ -473,7 +473,7 @@ impl Segment {
         let value_len = value.len() as u16;
         let deadline = entry.deadline;
         let version = entry.version;
-        self.put_header(offset, Header { kind, room, value_len, version, deadline, ..header });
+        self.put_header(offset, Header { kind, headroom, value_len, version, deadline, ..header });
     }
 
     /// Appends a record to the arena, with capacity for `slack` more bytes than its value has.
@@ -483,12 +483,12 @@ impl Segment {
         let key_len = u16::try_from(key.len()).unwrap_or(u16::MAX);
         let kind = content.value_type();
         let header =
-            Header { large: true, kind, room: 0, value_len: 0, version, deadline, key_len };
+            Header { large: true, kind, headroom: 0, value_len: 0, version, deadline, key_len };
         if let Some(value) = self.inline(entry) {
             self.reserve(HEADER + key.len() + value.len() + slack);
-            let room = (value.len() + slack) as u16;
+            let headroom = (value.len() + slack) as u16;
             let value_len = value.len() as u16;
-            let header = Header { large: false, room, value_len, ..header };
+            let header = Header { large: false, headroom, value_len, ..header };
             let offset = self.arena.len();
             self.arena.extend_from_slice(&header.to_bytes());
             self.arena.extend_from_slice(key);

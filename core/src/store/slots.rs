@@ -20,7 +20,7 @@ const OFFSET_MASK: u64 = (1 << OFFSET_BITS) - 1;
 
 /// A search halves the rest of a longer run. Such runs arise while keys arrive in the order of
 /// their hashes, from a snapshot or from another replica.
-const PROBES_MOST: usize = 32;
+const MAX_PROBES: usize = 32;
 
 /// Offsets must be below this limit.
 pub(super) const OFFSET_LIMIT: usize = OFFSET_MASK as usize;
@@ -114,7 +114,7 @@ impl Slots {
         // An empty cell wraps around, and so counts as the largest.
         let is_before = |cell: &u64| cell.wrapping_sub(1) < wanted;
         let mut index = self.home(wanted);
-        let far = index + PROBES_MOST;
+        let far = index + MAX_PROBES;
         while self.cells.get(index).is_some_and(is_before) {
             index += 1;
             if index == far {

@@ -6,15 +6,15 @@
 //! | bytes | content |
 //! |---|---|
 //! | 1 | keyspace, below 17 |
-//! | 1 | bit 0: a deadline follows the version; bit 1: the entry is large; bit 2: its value is in trees, or is a sparse string; bits 3 to 5: the kind of the value; bit 6: the digest covers the document by its pieces |
+//! | 1 | bit 0: a deadline follows the version; bit 1: the entry is large; bit 2: its value is in trees, or is a sparse string; bits 3 to 5: the kind of the value; bit 6: the digest covers the document by its chunks |
 //! | 8 | version |
 //! | 6 | deadline in milliseconds since the Unix epoch, if bit 0 is set |
 //! | 4 + n | length of the key, key |
 //! | 4 + n | length of the value, value |
 //!
 //! A large entry has the length of the key (4 bytes) and that of key and value (8 bytes) first.
-//! Then both follow in pieces, each after its length (4 bytes). The next chunks continue with the
-//! remaining pieces before they hold other entries. So a large value does not make a chunk too
+//! Then both follow in chunks, each after its length (4 bytes). The next chunks continue with the
+//! remaining chunks before they hold other entries. So a large value does not make a chunk too
 //! large.
 //!
 //! Numbers are little-endian. The order of entries has no meaning. Chunks have no checksum;
@@ -185,7 +185,7 @@ pub(super) struct Loading {
     lost: bool,
 }
 
-/// Skips the pieces of an entry whose beginning was lost. Returns whether the next chunk has more
+/// Skips the chunks of an entry whose beginning was lost. Returns whether the next chunk has more
 /// of them.
 fn skip(reader: &mut Reader<'_>, remaining: u64) -> Result<bool, Malformed> {
     let mut remaining = remaining;

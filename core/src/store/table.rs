@@ -213,7 +213,7 @@ impl Table {
             watch.note_insert(entry.key);
         }
         self.complete_digest();
-        let at = self.segment_with_room(hash);
+        let at = self.segment_with_headroom(hash);
         let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         let offset = segment.insert(hash, entry);
@@ -332,9 +332,9 @@ impl Table {
         (keys + hashes.sum::<usize>()) as u64
     }
 
-    /// About how many keys have ended at `now`, up to `most`.
-    pub(super) fn overdue_keys(&self, now: Deadline, most: usize) -> usize {
-        self.deadlines[KEYS].range(..=(now, u64::MAX)).take(most).count()
+    /// About how many keys have ended at `now`, up to `max`.
+    pub(super) fn overdue_keys(&self, now: Deadline, max: usize) -> usize {
+        self.deadlines[KEYS].range(..=(now, u64::MAX)).take(max).count()
     }
 
     /// The fields of each hash in which some have ended at `now`.
@@ -512,7 +512,7 @@ impl Table {
     }
 
     /// The segment for a new entry. Splits it until it has room.
-    fn segment_with_room(&mut self, hash: u64) -> usize {
+    fn segment_with_headroom(&mut self, hash: u64) -> usize {
         if self.directory.segments.is_empty() {
             self.directory.entries = vec![0];
             self.directory.segments_mut().push(Segment::new(0, 0));
@@ -520,9 +520,9 @@ impl Table {
         loop {
             let at = self.directory.position(hash).expect("there is at least one segment");
             let segment = &self.directory.segments[at];
-            let has_room =
+            let has_headroom =
                 segment.len() < self.segment_entries && segment.live_bytes() < SEGMENT_BYTES;
-            if has_room || !self.directory.may_split(at) {
+            if has_headroom || !self.directory.may_split(at) {
                 return at;
             }
             self.split(at);

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::rng::{Chance, Seed};
-use crate::store::record::INLINE_MOST;
+use crate::rng::{Rng, Seed};
+use crate::store::record::MAX_INLINE;
 use crate::store::slots::{Slots, prefix};
 use crate::store::{Store, Type, Value, Version};
 use crate::time::WallTime;
@@ -17,8 +17,8 @@ type Model = BTreeMap<(Keyspace, Vec<u8>), (Vec<u8>, Option<WallTime>, Version)>
 
 const SECRET: u64 = 42;
 
-fn chance(seed: u64) -> Chance {
-    Chance::new(Seed::from_number(seed), 0)
+fn rng(seed: u64) -> Rng {
+    Rng::new(Seed::from_number(seed), 0)
 }
 
 fn key(keyspace: Keyspace, name: &[u8]) -> Key<'_> {
@@ -29,8 +29,8 @@ fn key(keyspace: Keyspace, name: &[u8]) -> Key<'_> {
 const REMEMBERED: usize = 40_000;
 
 /// A store with small segments, whose hashes use only the bits of `mask`.
-fn masked_store(most: usize, mask: u64) -> Store {
-    let mut store = Store::with_segments_of(SECRET, most);
+fn masked_store(max: usize, mask: u64) -> Store {
+    let mut store = Store::with_segments_of(SECRET, max);
     for table in &mut store.tables {
         table.hasher.mask = mask;
     }
@@ -79,20 +79,20 @@ fn loaded(mut store: Store, chunks: &[Vec<u8>], version: u64) -> Store {
 }
 
 /// Applies one random change to all stores and to the model.
-fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    let keyspace = Keyspace(chance.up_to(2) as u8);
-    let name = chance.up_to(60).to_string().into_bytes();
-    let size = match chance.up_to(30) {
-        0 => chance.between(4000, 9000),
-        6 if chance.chance(1, 3) => chance.between(9000, 60_000),
-        1..=5 => chance.between(100, 400),
-        _ => chance.up_to(20),
+fn change(rng: &mut Rng, version: u64, stores: &mut [Store], model: &mut Model) {
+    let keyspace = Keyspace(rng.up_to(2) as u8);
+    let name = rng.up_to(60).to_string().into_bytes();
+    let size = match rng.up_to(30) {
+        0 => rng.between(4000, 9000),
+        6 if rng.chance(1, 3) => rng.between(9000, 60_000),
+        1..=5 => rng.between(100, 400),
+        _ => rng.up_to(20),
     };
-    let bytes = vec![chance.bits() as u8; size as usize];
-    let expires = (chance.chance(1, 2)).then(|| WallTime(chance.between(1, 20)));
+    let bytes = vec![rng.bits() as u8; size as usize];
+    let expires = (rng.chance(1, 2)).then(|| WallTime(rng.between(1, 20)));
     let version = Version(version);
     let place = (keyspace, name.clone());
-    match chance.up_to(20) {
+    match rng.up_to(20) {
         0..=8 => {
             for store in stores.iter_mut() {
                 store.set(key(keyspace, &name), &bytes, expires, version);
@@ -117,7 +117,7 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
             }
         }
         16..=19 => {
-            let at = chance.up_to(50) as usize;
+            let at = rng.up_to(50) as usize;
             let entry = model.get_mut(&place);
             let exists = entry.is_some();
             if let Some(entry) = entry {
@@ -131,8 +131,8 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
                 assert_eq!(found, exists);
             }
         }
-        _ if chance.chance(1, 20) => {
-            let all = chance.chance(1, 3);
+        _ if rng.chance(1, 20) => {
+            let all = rng.chance(1, 3);
             model.retain(|place, _| !all && place.0 != keyspace);
             for store in stores.iter_mut() {
                 store.clear((!all).then_some(keyspace), version);
@@ -145,11 +145,11 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
 #[test]
 fn store_behaves_like_a_map() {
     for (seed, mask) in [(1, u64::MAX), (2, u64::MAX), (3, 0x7 << 61), (4, 0), (5, 0x3F << 58)] {
-        let mut chance = chance(seed);
+        let mut rng = rng(seed);
         let mut stores = [masked_store(3, mask)];
         let mut model = Model::new();
         for step in 1..=1500 {
-            change(&mut chance, step, &mut stores, &mut model);
+            change(&mut rng, step, &mut stores, &mut model);
             if step % 16 == 0 {
                 stores[0].check();
                 assert_eq!(contents(&stores[0]), model);
@@ -166,12 +166,12 @@ fn store_behaves_like_a_map() {
 #[test]
 fn a_snapshot_contains_the_state_at_its_beginning() {
     for (seed, mask) in [(1, u64::MAX), (2, 0x7 << 61), (3, 0), (4, u64::MAX), (5, u64::MAX)] {
-        let mut chance = chance(seed);
+        let mut rng = rng(seed);
         let mut stores = [masked_store(3, mask)];
         let mut model = Model::new();
         for round in 0..12u64 {
             for step in 1..=120 {
-                change(&mut chance, round * 100_000 + step, &mut stores, &mut model);
+                change(&mut rng, round * 100_000 + step, &mut stores, &mut model);
             }
             let digest = stores[0].digest();
             let moment = model.clone();
@@ -181,9 +181,9 @@ fn a_snapshot_contains_the_state_at_its_beginning() {
             while !stores[0].snapshot_chunk(chunks.last_mut().expect("there is a first chunk"), 200)
             {
                 chunks.push(Vec::new());
-                for _ in 0..chance.up_to(6) {
+                for _ in 0..rng.up_to(6) {
                     step += 1;
-                    change(&mut chance, round * 100_000 + step, &mut stores, &mut model);
+                    change(&mut rng, round * 100_000 + step, &mut stores, &mut model);
                 }
             }
             assert!(!stores[0].snapshot_in_progress());
@@ -200,21 +200,21 @@ fn a_snapshot_contains_the_state_at_its_beginning() {
 #[test]
 fn replicas_with_different_segments_expire_the_same_keys() {
     for (seed, mask) in [(1, u64::MAX), (2, u64::MAX), (3, 0x7 << 61), (4, 0), (5, 0x3F << 40)] {
-        let mut chance = chance(seed);
+        let mut rng = rng(seed);
         let mut stores =
             vec![masked_store(2, mask), masked_store(1000, mask), masked_store(7, mask)];
         let mut model = Model::new();
         for step in 1..=1500 {
-            change(&mut chance, 2 * step, &mut stores, &mut model);
+            change(&mut rng, 2 * step, &mut stores, &mut model);
             if step % 100 == 50 {
                 stores[0].begin_snapshot(Version(2 * step));
                 let chunks = snapshot(&mut stores[0], 1000);
                 stores[1] = loaded(masked_store(4, mask), &chunks, 2 * step);
             }
             if step % 20 == 10 {
-                let now = WallTime(chance.up_to(20));
-                let most = chance.between(1, 4) as u32;
-                let expire = |store: &mut Store| store.expire(now, most, Version(2 * step + 1));
+                let now = WallTime(rng.up_to(20));
+                let max = rng.between(1, 4) as u32;
+                let expire = |store: &mut Store| store.expire(now, max, Version(2 * step + 1));
                 let removed: Vec<u32> = stores.iter_mut().map(expire).collect();
                 assert_eq!(removed, [removed[0]; 3]);
                 let left = contents(&stores[0]);
@@ -285,7 +285,7 @@ fn deadlines_that_do_not_fit_become_the_latest_possible() {
 
 #[test]
 fn a_scan_returns_every_key_that_exists_throughout() {
-    let mut chance = chance(9);
+    let mut rng = rng(9);
     let mut store = Store::with_segments_of(SECRET, 4);
     let space = Keyspace(3);
     for number in 0..200 {
@@ -301,8 +301,8 @@ fn a_scan_returns_every_key_that_exists_throughout() {
             *seen.entry(name.to_vec()).or_insert(0) += usize::from(text(value) == b"stays");
         });
         for _ in 0..20 {
-            let name = (1000 + chance.up_to(500)).to_string();
-            if chance.chance(1, 2) {
+            let name = (1000 + rng.up_to(500)).to_string();
+            if rng.chance(1, 2) {
                 store.set(key(space, name.as_bytes()), b"comes and goes", None, Version(2));
             } else {
                 store.remove(key(space, name.as_bytes()), Version(2));
@@ -325,10 +325,10 @@ fn random_returns_any_unexpired_key() {
         let ends = (number % 2 == 0).then_some(WallTime(10));
         store.set(key(space, number.to_string().as_bytes()), b"v", ends, Version(1));
     }
-    let mut chance = chance(1);
+    let mut rng = rng(1);
     let mut seen = BTreeMap::new();
     for _ in 0..2000 {
-        let name = store.random(space, chance.bits(), WallTime(10)).expect("half are alive");
+        let name = store.random(space, rng.bits(), WallTime(10)).expect("half are alive");
         *seen.entry(name).or_insert(0) += 1;
     }
     assert_eq!(seen.len(), 20);
@@ -352,18 +352,18 @@ fn verified(store: &mut Store, mut meanwhile: impl FnMut(&mut Store)) -> bool {
 #[test]
 fn verification_finds_corrupted_keys() {
     for (seed, mask) in [(1, u64::MAX), (2, 0x7 << 61), (3, 0)] {
-        let mut chance = chance(seed);
+        let mut rng = rng(seed);
         let mut stores = [masked_store(8, mask)];
         let mut model = Model::new();
         for version in 0..4_000 {
-            change(&mut chance, version, &mut stores, &mut model);
+            change(&mut rng, version, &mut stores, &mut model);
             assert_ne!(stores[0].verify(&mut 300), Some(false), "no key was corrupted");
         }
         let [mut store] = stores;
         let filled = model.iter().filter(|(_, (value, ..))| !value.is_empty());
         for (version, ((keyspace, name), (value, ..))) in (4_000..).zip(filled) {
             let keyspace = *keyspace;
-            let is_long = name.len() + value.len() > INLINE_MOST;
+            let is_long = name.len() + value.len() > MAX_INLINE;
             assert!(store.spoil(key(keyspace, name), false));
             store.restart_verifying();
             assert!(!verified(&mut store, |_| ()), "a key was corrupted");
@@ -384,7 +384,7 @@ fn verification_finds_corrupted_keys() {
 
 #[test]
 fn damaged_snapshot_chunks_are_rejected() {
-    let mut chance = chance(11);
+    let mut rng = rng(11);
     let mut store = Store::with_segments_of(SECRET, 4);
     for number in 0..20u64 {
         let ends = (number % 3 == 0).then_some(WallTime(number + 1));
@@ -402,8 +402,8 @@ fn damaged_snapshot_chunks_are_rejected() {
     }
     for _ in 0..2000 {
         let mut bytes = chunks[0].clone();
-        let at = chance.up_to(bytes.len() as u64 - 1) as usize;
-        bytes[at] = chance.bits() as u8;
+        let at = rng.up_to(bytes.len() as u64 - 1) as usize;
+        bytes[at] = rng.bits() as u8;
         let mut copy = Store::new(SECRET);
         if copy.load_chunk(&bytes).is_ok() {
             copy.check();
@@ -561,19 +561,19 @@ fn a_segment_with_a_full_arena_stores_entries_separately() {
 
 #[test]
 fn slots_stay_sorted_after_inserts_and_removals() {
-    let mut chance = chance(21);
+    let mut rng = rng(21);
     for depth in [0, 3] {
         let mut slots = Slots::new(depth);
         let mut model: Vec<(u64, usize)> = Vec::new();
         for step in 0..3000 {
-            if chance.chance(3, 5) {
+            if rng.chance(3, 5) {
                 // Few different hashes, all near the end, so that runs extend beyond the last
                 // bucket.
-                let hash = prefix(u64::MAX >> depth) - (chance.up_to(40) << 24);
+                let hash = prefix(u64::MAX >> depth) - (rng.up_to(40) << 24);
                 slots.insert(hash, step);
                 model.push((prefix(hash), step));
             } else if !model.is_empty() {
-                let at = chance.up_to(model.len() as u64 - 1) as usize;
+                let at = rng.up_to(model.len() as u64 - 1) as usize;
                 let (hash, record) = model.swap_remove(at);
                 let slot =
                     slots.find(hash, |offset| offset == record).expect("the model has the entry");

@@ -102,19 +102,19 @@ fn is_local(key: Key<'_>) -> bool {
 }
 
 impl Store {
-    /// Appends a record of about the cost `most`, with the bytes or items of a key from `from` on.
-    pub fn export(&self, key: Key<'_>, from: usize, most: usize, out: &mut Vec<u8>) -> Exported {
+    /// Appends a record of about the cost `max`, with the bytes or items of a key from `from` on.
+    pub fn export(&self, key: Key<'_>, from: usize, max: usize, out: &mut Vec<u8>) -> Exported {
         let value = self.get(key);
         let part = if from == 0 { Part::First } else { Part::Later };
         let kind = value.map_or(Type::Set, |value| value.content.value_type());
-        let mut most = most;
+        let mut max = max;
         if let Some(blocks) = value.and_then(|value| value.text().ok()?.sparse()) {
-            if from > 0 && from.is_multiple_of(Text::WHOLE_MOST) {
+            if from > 0 && from.is_multiple_of(Text::MAX_WHOLE) {
                 let expires_at = value.and_then(|value| value.expires_at);
-                return blocks.export(None, (key, expires_at), from, most, out);
+                return blocks.export(None, (key, expires_at), from, max, out);
             }
             // The first block travels as plain bytes, which replace the old value.
-            most = most.min(Text::WHOLE_MOST - from % Text::WHOLE_MOST);
+            max = max.min(Text::MAX_WHOLE - from % Text::MAX_WHOLE);
         }
         let record = Record::begin(key, part, kind, out);
         let body_at = out.len();
@@ -122,8 +122,8 @@ impl Store {
         let (end, len) = match value.map(|value| value.content) {
             None => (0, 0),
             Some(Content::Text(text)) => {
-                let end = text.len().min(from.saturating_add(most));
-                text.range(from, end).for_each(|piece| out.extend_from_slice(piece));
+                let end = text.len().min(from.saturating_add(max));
+                text.range(from, end).for_each(|chunk| out.extend_from_slice(chunk));
                 (end, text.len())
             }
             Some(Content::Items(items)) if let Some(tree) = items.tree().filter(|_| from == 0) => {
@@ -135,7 +135,7 @@ impl Store {
                 for item in items.read_from(from) {
                     put_short(out, &item);
                     count += 1;
-                    if out.len() - body_at + count * ITEM_COST >= most {
+                    if out.len() - body_at + count * ITEM_COST >= max {
                         break;
                     }
                 }

@@ -34,7 +34,7 @@ enum Set {
 }
 
 /// More memory than this is not kept for items.
-pub(super) const SPARE_MOST: usize = 4096;
+pub(super) const MAX_SPARE: usize = 4096;
 
 /// A segment counts as this many steps, and one for each of its large values.
 const SEGMENT_STEPS: usize = 16;

@@ -77,7 +77,7 @@ impl Default for GossipTiming {
             digest_every: Span::millis(10_000),
             join_every: Span::millis(1_000),
             forget_after: Span::millis(3_600_000),
-            members_max: NodeId::MOST.0,
+            members_max: NodeId::MAX.0,
         }
     }
 }

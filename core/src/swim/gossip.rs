@@ -40,8 +40,8 @@ impl Gossip {
     }
 
     /// The members whose updates were sent least often.
-    pub(crate) fn least_sent(&self, most: usize) -> Vec<NodeId> {
-        self.queue.iter().take(most).map(|&(_, _, node)| node).collect()
+    pub(crate) fn min_sent(&self, max: usize) -> Vec<NodeId> {
+        self.queue.iter().take(max).map(|&(_, _, node)| node).collect()
     }
 
     /// Counts a transmission of the update about `node`. Removes it at the limit.
@@ -80,11 +80,11 @@ mod tests {
         let mut gossip = Gossip::new();
         gossip.push(NodeId(1));
         gossip.push(NodeId(2));
-        assert_eq!(gossip.least_sent(9), [NodeId(2), NodeId(1)]);
+        assert_eq!(gossip.min_sent(9), [NodeId(2), NodeId(1)]);
         gossip.sent(NodeId(2), 2);
-        assert_eq!(gossip.least_sent(9), [NodeId(1), NodeId(2)]);
+        assert_eq!(gossip.min_sent(9), [NodeId(1), NodeId(2)]);
         gossip.sent(NodeId(2), 2);
-        assert_eq!(gossip.least_sent(9), [NodeId(1)]);
+        assert_eq!(gossip.min_sent(9), [NodeId(1)]);
         gossip.check();
     }
 

@@ -8,17 +8,17 @@ use crate::time::Span;
 #[derive(Debug)]
 pub(crate) struct LocalHealth {
     score: u32,
-    most: u32,
+    max: u32,
 }
 
 impl LocalHealth {
-    pub(crate) fn new(most: u32) -> Self {
-        Self { score: 0, most }
+    pub(crate) fn new(max: u32) -> Self {
+        Self { score: 0, max }
     }
 
     /// Increases the multiplier after an event that suggests this node is slow.
     pub(crate) fn increment(&mut self, by: u32) {
-        self.score = self.score.saturating_add(by).min(self.most);
+        self.score = self.score.saturating_add(by).min(self.max);
     }
 
     /// Decreases the multiplier after a successful probe.
@@ -36,6 +36,6 @@ impl LocalHealth {
     }
 
     pub(crate) fn check(&self) {
-        assert!(self.score <= self.most, "the multiplier is limited");
+        assert!(self.score <= self.max, "the multiplier is limited");
     }
 }

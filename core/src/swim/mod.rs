@@ -43,7 +43,7 @@ use self::seeds::Seeds;
 use self::view::{Expired, Outcome, View};
 use crate::event::{Event, Liveness};
 use crate::ids::NodeId;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::time::{Instant, Span};
 
 /// The most updates to try when a datagram is filled with gossip.
@@ -68,7 +68,7 @@ pub(crate) struct Swim {
     /// How often views were compared.
     comparisons: usize,
     /// Randomness for the choice of members, except the order of probes.
-    peers: Chance,
+    peers: Rng,
     now: Instant,
     wake_at: Option<Instant>,
     started: bool,
@@ -97,12 +97,12 @@ impl Swim {
             view: View::new(own, config.timing.clone()),
             gossip: Gossip::new(),
             local_health: LocalHealth::new(config.timing.health_max),
-            prober: Prober::new(Chance::new(seed, 2).bits() as u32, Chance::new(seed, 0)),
+            prober: Prober::new(Rng::new(seed, 2).bits() as u32, Rng::new(seed, 0)),
             indirect_probes: IndirectProbes::default(),
             seeds: Seeds::new(&config.seeds, config.address),
             compare_at: None,
             comparisons: 0,
-            peers: Chance::new(seed, 1),
+            peers: Rng::new(seed, 1),
             now: Instant(0),
             wake_at: None,
             started: false,
@@ -146,7 +146,7 @@ impl Swim {
             self.on_duplicate(from, header.incarnation, &datagram.updates, out);
             return;
         }
-        // The updates come first, so that the answer to the message takes them into account.
+        // The updates come first, so that the reply to the message takes them into account.
         for update in &datagram.updates {
             self.on_update(from, update, out);
         }
@@ -205,7 +205,7 @@ impl Swim {
         }
     }
 
-    /// Handles a message. An answer carries the update about `subject` first.
+    /// Handles a message. A reply carries the update about `subject` first.
     fn dispatch(
         &mut self,
         sender: NodeId,
@@ -287,7 +287,7 @@ impl Swim {
     }
 
     /// Requests the sender's update if its incarnation is new. Returns the sender if this node
-    /// believes it suspect or dead. The answer then includes that update, and the sender can refute
+    /// believes it suspect or dead. The reply then includes that update, and the sender can refute
     /// it.
     fn check_sender(
         &mut self,
@@ -374,13 +374,13 @@ impl Swim {
         let subject = subject
             .filter(|update| writer.update(&mut out.bytes, update))
             .map(|update| update.node);
-        let most = transmit_limit(self.config.timing.retransmit_factor, self.view.live());
-        for node in self.gossip.least_sent(UPDATES_TRIED) {
+        let max = transmit_limit(self.config.timing.retransmit_factor, self.view.live());
+        for node in self.gossip.min_sent(UPDATES_TRIED) {
             let Some(update) = self.view.update(node, self.now) else { continue };
             if subject == Some(node) || !writer.update(&mut out.bytes, &update) {
                 continue;
             }
-            self.gossip.sent(node, most);
+            self.gossip.sent(node, max);
         }
         let start = writer.finish(&mut out.bytes);
         let end =

@@ -13,7 +13,7 @@ use super::message::Message;
 use super::view::{Outcome, View};
 use crate::event::Liveness;
 use crate::ids::NodeId;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::time::{Instant, Span};
 
 /// Chooses the members to probe, and tracks the current probe.
@@ -29,15 +29,15 @@ pub(crate) struct Prober {
     /// When the next period begins; `None` without other members.
     next_at: Option<Instant>,
     sequence: u32,
-    /// By target, the node that last brought an answer to a ping-req. It may be the only one that
+    /// By target, the node that last brought a reply to a ping-req. It may be the only one that
     /// reaches both, so it is asked each time.
     helpers: BTreeMap<NodeId, NodeId>,
     /// The last of them. It is the best guess for any other target.
     last_helper: Option<NodeId>,
-    chance: Chance,
+    rng: Rng,
 }
 
-/// A probe without an answer so far.
+/// A probe without a reply so far.
 #[derive(Debug)]
 struct Probe {
     target: NodeId,
@@ -53,7 +53,7 @@ struct Probe {
 impl Prober {
     /// Its pings count from `sequence`. That should differ between the processes of a node, so that
     /// a late ack for an earlier one answers no probe.
-    pub(crate) fn new(sequence: u32, chance: Chance) -> Self {
+    pub(crate) fn new(sequence: u32, rng: Rng) -> Self {
         Self {
             round: Vec::new(),
             visited: BTreeSet::new(),
@@ -63,7 +63,7 @@ impl Prober {
             sequence,
             helpers: BTreeMap::new(),
             last_helper: None,
-            chance,
+            rng,
         }
     }
 
@@ -71,7 +71,7 @@ impl Prober {
     /// different times.
     pub(crate) fn wake(&mut self, now: Instant, period: Span) {
         if self.next_at.is_none() {
-            self.next_at = Some(now.plus(Span(self.chance.between(1, period.0))));
+            self.next_at = Some(now.plus(Span(self.rng.between(1, period.0))));
         }
     }
 
@@ -80,7 +80,7 @@ impl Prober {
     pub(crate) fn add(&mut self, node: NodeId) {
         let has_had_turn = self.visited.contains(&node);
         if !has_had_turn && !self.round.contains(&node) {
-            let at = self.chance.up_to(self.round.len() as u64);
+            let at = self.rng.up_to(self.round.len() as u64);
             self.round.insert(at as usize, node);
         }
     }
@@ -102,7 +102,7 @@ impl Prober {
 
     /// Handles an ack. Returns whether it answers the current probe.
     pub(crate) fn on_ack(&mut self, sender: NodeId, sequence: u32, target: NodeId) -> bool {
-        let probe = self.probe.take_if(|probe| probe.answers_to(sequence, target));
+        let probe = self.probe.take_if(|probe| probe.replies_to(sequence, target));
         if probe.is_some() && sender != target {
             self.helpers.insert(target, sender);
             self.last_helper = Some(sender);
@@ -112,7 +112,7 @@ impl Prober {
 
     /// Handles a nack for the current probe.
     pub(crate) fn on_nack(&mut self, sequence: u32, target: NodeId) {
-        if let Some(probe) = self.probe.as_mut().filter(|f| f.answers_to(sequence, target)) {
+        if let Some(probe) = self.probe.as_mut().filter(|f| f.replies_to(sequence, target)) {
             probe.nacks = probe.nacks.saturating_add(1).min(probe.helpers_asked);
         }
     }
@@ -159,14 +159,14 @@ impl Prober {
             // until a failed member is probed (SWIM, section 4.3).
             let all = usize::try_from(view.live()).expect("the number of members is limited");
             self.visited.clear();
-            self.round = view.pick(&mut self.chance, all, Member::is_live);
+            self.round = view.pick(&mut self.rng, all, Member::is_live);
         }
         None
     }
 }
 
 impl Probe {
-    fn answers_to(&self, sequence: u32, target: NodeId) -> bool {
+    fn replies_to(&self, sequence: u32, target: NodeId) -> bool {
         self.sequence == sequence && self.target == target
     }
 }
@@ -310,7 +310,7 @@ mod tests {
         view.suspect(NodeId(2), 1, NodeId(6), now);
         view.suspect(NodeId(3), 1, NodeId(6), now);
 
-        let mut prober = Prober::new(0, Chance::new(Seed::from_number(1), 0));
+        let mut prober = Prober::new(0, Rng::new(Seed::from_number(1), 0));
         let mut next = || prober.next_target(NodeId(1), &view).unwrap().0;
         assert_eq!([next(), next()], [2, 3], "suspects go first");
         let later: BTreeSet<u32> = (0..15).map(|_| next()).collect();

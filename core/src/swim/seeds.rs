@@ -8,7 +8,7 @@ use core::net::SocketAddr;
 use super::member::Member;
 use super::view::View;
 use crate::ids::NodeId;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::time::{Instant, Span};
 
 /// The most seeds.
@@ -75,7 +75,7 @@ impl Seeds {
         now: Instant,
         view: &View,
         every: Span,
-        chance: &mut Chance,
+        rng: &mut Rng,
     ) -> Vec<SocketAddr> {
         if self.next_at.is_none_or(|at| at > now) {
             return Vec::new();
@@ -85,9 +85,9 @@ impl Seeds {
         let missing =
             self.seeds.iter().filter(|seed| !seed.is_joined(view)).map(|seed| seed.address);
         let mut missing: Vec<SocketAddr> = missing.collect();
-        let most = if alone { CONTACTS_MAX } else { 1 };
-        while missing.len() > most {
-            let dropped = chance.up_to(missing.len() as u64 - 1);
+        let max = if alone { CONTACTS_MAX } else { 1 };
+        while missing.len() > max {
+            let dropped = rng.up_to(missing.len() as u64 - 1);
             missing.swap_remove(dropped as usize);
         }
         missing
@@ -122,11 +122,11 @@ mod tests {
     fn a_new_seed_replaces_the_oldest_at_the_limit() {
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let mut seeds = Seeds::new(&[], at(1));
-        let most = SEEDS_MAX as u16;
-        (1..=most + 3).for_each(|port| seeds.add(at(port), at(1), Instant(0)));
+        let max = SEEDS_MAX as u16;
+        (1..=max + 3).for_each(|port| seeds.add(at(port), at(1), Instant(0)));
         seeds.add(at(9), at(1), Instant(0));
         let kept: Vec<_> = seeds.seeds.iter().map(|seed| seed.address.port()).collect();
         // A node's own address is not a seed, and a known seed keeps its position.
-        assert_eq!(kept, (4..=most + 3).collect::<Vec<_>>());
+        assert_eq!(kept, (4..=max + 3).collect::<Vec<_>>());
     }
 }

@@ -10,7 +10,7 @@ use super::message::Line;
 use super::suspicion::Suspicion;
 use crate::event::Liveness;
 use crate::ids::NodeId;
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::time::{Instant, Span};
 
 /// A dead member this close to its removal is not added to views that do not know it. Nodes remove
@@ -101,7 +101,7 @@ impl View {
             Some(held) if precedence == held => self.confirm_again(update),
             Some(held) if !precedence.overrides(held) => Outcome::Nothing,
             Some(_) => self.replace(update, now),
-            None if self.is_recent(update) && self.has_room() => self.replace(update, now),
+            None if self.is_recent(update) && self.has_headroom() => self.replace(update, now),
             None => Outcome::Nothing,
         }
     }
@@ -199,9 +199,9 @@ impl View {
         })
     }
 
-    /// The lines of a summary: at most `most` entries from `first` on.
-    pub(crate) fn lines(&self, first: NodeId, most: usize) -> Vec<Line> {
-        let entries = self.entries.range(first..).take(most);
+    /// The lines of a summary: at most `max` entries from `first` on.
+    pub(crate) fn lines(&self, first: NodeId, max: usize) -> Vec<Line> {
+        let entries = self.entries.range(first..).take(max);
         entries
             .map(|(&node, entry)| Line {
                 node,
@@ -240,18 +240,18 @@ impl View {
     /// At most `count` other members for which `fits` holds, in random order.
     pub(crate) fn pick(
         &self,
-        chance: &mut Chance,
+        rng: &mut Rng,
         count: usize,
         fits: impl Fn(&Member) -> bool,
     ) -> Vec<NodeId> {
         let others = self.members().filter(|member| member.node != self.own && fits(member));
         let mut picked: Vec<NodeId> = others.map(|member| member.node).collect();
-        let most = count.min(picked.len());
-        for at in 0..most {
-            let other = chance.between(at as u64, picked.len() as u64 - 1);
+        let max = count.min(picked.len());
+        for at in 0..max {
+            let other = rng.between(at as u64, picked.len() as u64 - 1);
             picked.swap(at, other as usize);
         }
-        picked.truncate(most);
+        picked.truncate(max);
         picked
     }
 
@@ -262,8 +262,8 @@ impl View {
         let live = self.members().filter(|member| member.is_live()).count();
         assert_eq!(live, self.live as usize, "the number of live members is right");
         assert!(self.entries.contains_key(&self.own), "a node knows itself");
-        let most = self.timing.members_max.max(1) as usize;
-        assert!(self.entries.len() <= most, "the number of members is limited");
+        let max = self.timing.members_max.max(1) as usize;
+        assert!(self.entries.len() <= max, "the number of members is limited");
         for (&node, entry) in &self.entries {
             assert_eq!(node, entry.member.node, "entries are indexed by node");
             assert_eq!(
@@ -347,7 +347,7 @@ impl View {
 
     /// Makes room for another member, by removing a dead one if necessary. Returns whether there is
     /// room.
-    fn has_room(&mut self) -> bool {
+    fn has_headroom(&mut self) -> bool {
         if self.entries.len() < self.timing.members_max.max(1) as usize {
             return true;
         }

@@ -29,14 +29,14 @@ impl NamedSnapshot {
         (self.1.term, self.1.index)
     }
 
-    /// Visits the chunks in the pieces that `fetch` yields. Returns whether the file is intact.
+    /// Visits the chunks in the chunks that `fetch` yields. Returns whether the file is intact.
     pub(crate) fn read(
         &self,
         fetch: impl FnOnce(&mut dyn FnMut(&[u8])),
         mut visit: impl FnMut(&[u8]),
     ) -> bool {
         let mut reader = SnapshotReader::new(self.0, self.1);
-        fetch(&mut |piece| reader.feed(piece, &mut visit));
+        fetch(&mut |chunk| reader.feed(chunk, &mut visit));
         reader.end().is_ok()
     }
 }

@@ -4,7 +4,7 @@
 //! them for leftovers, and no compaction waits for a follower.
 //!
 //! **Invariant: kept files never cost the node a write.** They do not count as used, and the oldest
-//! go whenever the other files need their room.
+//! go whenever the other files need their headroom.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -40,7 +40,7 @@ pub(crate) struct Needs {
 
 /// The room for kept files, in bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct KeptRoom {
+pub(crate) struct KeptHeadroom {
     /// For all files of the engine.
     pub(crate) files: u64,
     /// For the segments that only absent followers need.
@@ -122,21 +122,21 @@ impl Wal {
         !self.kept.segments.is_empty() || !self.kept.snapshots.is_empty()
     }
 
-    /// Whether [`Wal::release`] cannot wait: a file is new, or all take more than `room` bytes.
-    pub(crate) fn must_release(&self, room: u64) -> bool {
-        self.kept.has_grown || self.file_bytes() > room
+    /// Whether [`Wal::release`] cannot wait: a file is new, or all take more than `headroom` bytes.
+    pub(crate) fn must_release(&self, headroom: u64) -> bool {
+        self.kept.has_grown || self.file_bytes() > headroom
     }
 
     /// Removes the kept files that no follower needs, and the oldest ones that have no room.
-    pub(crate) fn release(&mut self, needs: &Needs, room: KeptRoom, disk: &mut DiskBatch) {
+    pub(crate) fn release(&mut self, needs: &Needs, headroom: KeptHeadroom, disk: &mut DiskBatch) {
         self.kept.has_grown = false;
         self.release_snapshots(|file| !needs.snapshots.contains(&file), disk);
         let mut log_bytes: u64 = self.kept.segments.iter().map(|(_, bytes)| bytes).sum();
-        let mut excess = self.file_bytes().saturating_sub(room.files);
+        let mut excess = self.file_bytes().saturating_sub(headroom.files);
         while let Some(&(number, bytes)) = self.kept.segments.front() {
             let is_needed_from = |oldest: Option<u64>| oldest.is_some_and(|it| it <= number);
             let is_needed = is_needed_from(needs.active)
-                || (is_needed_from(needs.absent) && log_bytes <= room.absent);
+                || (is_needed_from(needs.absent) && log_bytes <= headroom.absent);
             if is_needed && excess == 0 {
                 return;
             }

@@ -12,7 +12,7 @@ use crate::ids::{Index, PartitionId, Term};
 
 /// Builds the replicas of some partitions. A partition gets its snapshot before its entries.
 pub(crate) trait Loader {
-    /// Whether it builds this partition. The answer may change only after the ring's snapshot.
+    /// Whether it builds this partition. The reply may change only after the ring's snapshot.
     fn takes(&self, partition: PartitionId) -> bool;
     /// Takes the next chunk of a snapshot.
     fn chunk(&mut self, partition: PartitionId, chunk: &[u8]);

@@ -29,7 +29,7 @@ mod tests;
 
 pub(crate) use block::{Block, Cursor, Unreadable};
 pub(crate) use history::{Logged, NamedSnapshot, each_logged};
-pub(crate) use kept::{KeptRoom, Needs, StoredSnapshot};
+pub(crate) use kept::{KeptHeadroom, Needs, StoredSnapshot};
 pub(crate) use load::{Loader, LoggedEntry};
 pub use padding::Padding;
 pub(crate) use reads::{Follower, Spot};
@@ -151,11 +151,11 @@ pub struct FileContent<'f> {
 }
 
 impl FileContent<'_> {
-    /// Appends the next piece of the same file.
-    fn append(&mut self, piece: &FileContent<'_>) {
+    /// Appends the next chunk of the same file.
+    fn append(&mut self, chunk: &FileContent<'_>) {
         let start = self.bytes.len() as u64;
-        self.unreadable = piece.unreadable.map(|end| end.saturating_add(start)).or(self.unreadable);
-        self.bytes.to_mut().extend_from_slice(&piece.bytes);
+        self.unreadable = chunk.unreadable.map(|end| end.saturating_add(start)).or(self.unreadable);
+        self.bytes.to_mut().extend_from_slice(&chunk.bytes);
     }
 }
 

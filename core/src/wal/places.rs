@@ -10,7 +10,7 @@ use crate::ids::{Index, Term};
 
 /// A run of several entries has at most this many bytes. That bounds the error of
 /// [`Places::bytes_after`], by which a leader paces a follower that is short of disk.
-const MOST_RUN_BYTES: u64 = 32 << 10;
+const MAX_RUN_BYTES: u64 = 32 << 10;
 
 /// The entries of one partition that the segments hold, without gaps. This takes a few bytes for
 /// each run, and none for an entry.
@@ -50,7 +50,7 @@ impl Places {
         let joins = |run: &Run| {
             run.term == entry.term
                 && run.at.segment == entry.at.segment
-                && self.bytes - run.bytes_before + entry.bytes <= MOST_RUN_BYTES
+                && self.bytes - run.bytes_before + entry.bytes <= MAX_RUN_BYTES
         };
         if entry.index != self.last.next() || !self.runs.back().is_some_and(joins) {
             self.begin_run(entry, previous);

@@ -17,9 +17,9 @@ use crate::time::Instant;
 /// The copies from files that one node gets at a time.
 const COPIES: usize = 3;
 /// The shortest read: a sector.
-const LEAST_BYTES: usize = 512;
+const MIN_BYTES: usize = 512;
 /// The longest read. A longer record counts as unreadable.
-const MOST_BYTES: usize = 8 << 20;
+const MAX_BYTES: usize = 8 << 20;
 
 /// The start of a record or a chunk in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,9 +62,10 @@ impl Reads {
     /// neither files nor memory, and get a snapshot that is fresh.
     pub(crate) fn admit_copy(&mut self, follower: Follower, time: Range<Instant>) -> bool {
         self.copies.retain(|other, until| *until > time.start && *other != follower);
-        let has_room = self.copies.keys().filter(|it| it.node == follower.node).count() < COPIES;
-        self.copies.extend(has_room.then_some((follower, time.end)));
-        has_room
+        let has_headroom =
+            self.copies.keys().filter(|it| it.node == follower.node).count() < COPIES;
+        self.copies.extend(has_headroom.then_some((follower, time.end)));
+        has_headroom
     }
 
     /// A follower waits for nothing, and has no copy.
@@ -89,7 +90,7 @@ impl Reads {
         self.last_token.0 += 1;
         let token = self.last_token;
         let Spot { file, offset } = spot;
-        let usual = DiskRead { token, file, offset, length: length.clamp(LEAST_BYTES, MOST_BYTES) };
+        let usual = DiskRead { token, file, offset, length: length.clamp(MIN_BYTES, MAX_BYTES) };
         let read = self.longer.take().map_or(usual, |longer| DiskRead { token, ..longer });
         *self.open.insert(read)
     }
@@ -100,7 +101,7 @@ impl Reads {
         let read = read.expect("the token is that of the read under way");
         // Records and chunks both begin with the length of their body.
         let first = Reader::new(bytes).u32().map_or(0, |body| body as usize + HEAD + ALIGN);
-        if bytes.len() == read.length && (read.length + 1..=MOST_BYTES).contains(&first) {
+        if bytes.len() == read.length && (read.length + 1..=MAX_BYTES).contains(&first) {
             self.longer = Some(DiskRead { length: first, ..read });
             return None;
         }

@@ -6,7 +6,7 @@ use super::{Identity, WalError};
 use crate::bytes::{
     Malformed, Reader, checksum, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64,
 };
-use crate::ids::{ClusterId, EngineId, Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, ClusterId, EngineId, Index, NodeId, PartitionId, Term};
 use crate::message::EntryId;
 use crate::outputs::FileId;
 
@@ -39,7 +39,7 @@ const KIND_SNAPSHOT: u8 = 6;
 const KIND_REPAIRED: u8 = 7;
 const KIND_TRIM: u8 = 8;
 const KIND_GAP: u8 = 9;
-const KIND_LIVES: u8 = 10;
+const KIND_BOOTS: u8 = 10;
 const KIND_COMMIT: u8 = 11;
 
 /// The position of a record in the log.
@@ -92,7 +92,7 @@ pub(super) struct Tail {
 pub(super) struct Header {
     pub(super) version: u16,
     pub(super) identity: Identity,
-    pub(super) life: Life,
+    pub(super) boot: Boot,
     /// The oldest segment that is still needed.
     pub(super) oldest: u64,
     pub(super) previous: Tail,
@@ -153,12 +153,12 @@ pub(super) struct PartitionState {
     pub(super) snapshot: Option<SnapshotFile>,
 }
 
-/// What an engine knows of lives.
+/// What an engine knows of boots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Lives {
-    /// The latest lives of this log, oldest first. It has had each life of its node since the first
+pub(super) struct Boots {
+    /// The latest boots of this log, oldest first. It has had each boot of its node since the first
     /// of them, or has missed it without knowing.
-    pub(super) own: Vec<Life>,
+    pub(super) own: Vec<Boot>,
     /// The engine's own bytes. Without them, the log has no such record.
     pub(super) note: Vec<u8>,
 }
@@ -195,7 +195,7 @@ pub(super) enum Record<'a> {
     Trim(u64),
     /// This many bytes that are neither read nor written.
     Gap(u32),
-    Lives(Lives),
+    Boots(Boots),
     /// The partition has committed this entry.
     Commit(PartitionId, EntryId),
 }
@@ -377,7 +377,7 @@ fn kind_of(record: &Record<'_>) -> u8 {
         Record::Repaired(_) => KIND_REPAIRED,
         Record::Trim(_) => KIND_TRIM,
         Record::Gap(_) => KIND_GAP,
-        Record::Lives(_) => KIND_LIVES,
+        Record::Boots(_) => KIND_BOOTS,
         Record::Commit(..) => KIND_COMMIT,
     }
 }
@@ -418,10 +418,10 @@ fn put_body(buffer: &mut Vec<u8>, record: &Record<'_>) {
         }
         Record::Repaired(partition) => put_u32(buffer, partition.0),
         Record::Gap(_) => {}
-        Record::Lives(lives) => {
-            put_u8(buffer, lives.own.len() as u8);
-            lives.own.iter().for_each(|life| put_u64(buffer, life.0));
-            put_bytes(buffer, &lives.note);
+        Record::Boots(boots) => {
+            put_u8(buffer, boots.own.len() as u8);
+            boots.own.iter().for_each(|boot| put_u64(buffer, boot.0));
+            put_bytes(buffer, &boots.note);
         }
         Record::Commit(partition, entry) => {
             put_u32(buffer, partition.0);
@@ -457,10 +457,10 @@ fn take_body(kind: u8, lag: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
         },
         KIND_REPAIRED => Record::Repaired(PartitionId(reader.u32()?)),
         KIND_TRIM => Record::Trim(reader.u64()?),
-        KIND_LIVES => {
+        KIND_BOOTS => {
             let count = reader.u8()?;
-            let own = (0..count).map(|_| reader.u64().map(Life)).collect::<Result<_, _>>()?;
-            Record::Lives(Lives { own, note: reader.bytes()?.to_vec() })
+            let own = (0..count).map(|_| reader.u64().map(Boot)).collect::<Result<_, _>>()?;
+            Record::Boots(Boots { own, note: reader.bytes()?.to_vec() })
         }
         KIND_COMMIT => Record::Commit(PartitionId(reader.u32()?), EntryId::take(&mut reader)?),
         KIND_GAP => return Ok(Record::Gap(body.len() as u32)),
@@ -476,7 +476,7 @@ fn put_header(buffer: &mut Vec<u8>, header: &Header) {
     put_u32(buffer, header.identity.node.0);
     put_u8(buffer, header.identity.engine.0);
     put_u8(buffer, header.identity.engines);
-    put_u64(buffer, header.life.0);
+    put_u64(buffer, header.boot.0);
     put_u64(buffer, header.oldest);
     put_u64(buffer, header.previous.segment);
     put_u64(buffer, header.previous.end);
@@ -503,7 +503,7 @@ fn take_header(is_early: bool, reader: &mut Reader<'_>) -> Result<Header, Malfor
         engine: EngineId(reader.u8()?),
         engines: reader.u8()?,
     };
-    let life = Life(reader.u64()?);
+    let boot = Boot(reader.u64()?);
     let oldest = reader.u64()?;
     let previous = Tail { segment: reader.u64()?, end: reader.u64()?, chain: reader.u32()? };
     let damaged = reader.u8()? != 0;
@@ -515,7 +515,7 @@ fn take_header(is_early: bool, reader: &mut Reader<'_>) -> Result<Header, Malfor
     for _ in 0..reader.u32()? {
         ends.push((reader.u64()?, reader.u64()?));
     }
-    Ok(Header { version, identity, life, oldest, previous, is_early, damaged, holes, ends })
+    Ok(Header { version, identity, boot, oldest, previous, is_early, damaged, holes, ends })
 }
 
 fn put_partition(buffer: &mut Vec<u8>, state: &PartitionState) {

@@ -14,7 +14,7 @@ use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
 use crate::config::SyncedEnd;
 use crate::event::Event;
-use crate::ids::{Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 
 /// Recovers the log from its files. The caller feeds them in the order of [`WalRecovery::wants`].
@@ -57,8 +57,8 @@ pub struct WalRecovery {
     partitions: BTreeMap<PartitionId, PartitionReplay>,
     /// The scans of replayed segments; at first, those of an earlier recovery.
     scans: Scans,
-    /// The pieces so far of a file that is needed whole.
-    pieces: FileContent<'static>,
+    /// The chunks so far of a file that is needed whole.
+    chunks: FileContent<'static>,
     /// The state of the log as a whole.
     known: Known,
     tail: Tail,
@@ -111,7 +111,7 @@ impl WalRecovery {
             found_holes: Vec::new(),
             partitions: BTreeMap::new(),
             scans: Scans::default(),
-            pieces: FileContent::default(),
+            chunks: FileContent::default(),
             known: Known::default(),
             tail: Tail::default(),
             events: Vec::new(),
@@ -175,28 +175,28 @@ impl WalRecovery {
     /// Takes the content of the file that [`WalRecovery::wants`] returned.
     #[expect(clippy::needless_pass_by_value, reason = "the caller has no further use for it")]
     pub fn feed(&mut self, file: FileContent<'_>) -> Result<(), WalError> {
-        self.feed_piece(&file, true, &mut NoLoader)
+        self.feed_chunk(&file, true, &mut NoLoader)
     }
 
-    /// Takes the next piece of that file. What `loader` takes is missing from [`Recovered`].
-    pub(crate) fn feed_piece(
+    /// Takes the next chunk of that file. What `loader` takes is missing from [`Recovered`].
+    pub(crate) fn feed_chunk(
         &mut self,
-        piece: &FileContent<'_>,
+        chunk: &FileContent<'_>,
         is_last: bool,
         loader: &mut dyn Loader,
     ) -> Result<(), WalError> {
         if let Some(snapshot) = self.to_read.last_mut() {
-            snapshot.feed(&piece.bytes, is_last, loader);
+            snapshot.feed(&chunk.bytes, is_last, loader);
         }
-        if !is_last || self.pieces != FileContent::default() {
+        if !is_last || self.chunks != FileContent::default() {
             // Only salvage needs a whole snapshot, and only a damaged one.
             if self.to_read.last().is_none_or(|snapshot| snapshot.is_whole) {
-                self.pieces.append(piece);
+                self.chunks.append(chunk);
             }
-            let file = is_last.then(|| core::mem::take(&mut self.pieces));
+            let file = is_last.then(|| core::mem::take(&mut self.chunks));
             return file.map_or(Ok(()), |file| self.end_file(&file, loader));
         }
-        self.end_file(piece, loader)
+        self.end_file(chunk, loader)
     }
 
     fn end_file(
@@ -277,7 +277,7 @@ impl WalRecovery {
         assert_eq!(self.mode, Mode::All, "an engine needs the whole log");
         assert!(self.wants().is_none(), "all wanted files were fed");
         let new_damage = self.new_damage.unwrap_or_else(|| self.apply_damage());
-        let may_be_lost = begin.peers && self.known.life == Life(0);
+        let may_be_lost = begin.peers && self.known.boot == Boot(0);
         let mut unused_files = core::mem::take(&mut self.leftovers);
         if !new_damage {
             // After new damage, snapshots without a record stay: damage may have destroyed the
@@ -316,15 +316,15 @@ impl WalRecovery {
                 wal.syncs.full_segments.push_back(Position { segment, offset: end });
             }
         }
-        let last = self.known.life;
-        let life = Life::new(number, begin.salt);
-        wal.previous_life = last;
-        wal.lives = self.known.lives;
+        let last = self.known.boot;
+        let boot = Boot::new(number, begin.salt);
+        wal.previous_boot = last;
+        wal.boots = self.known.boots;
         // Below the level of release 0.8 there is no list, and after damage it may have a gap.
-        if wal.lives.own.last() != Some(&last) {
-            wal.lives.own = [last].into();
+        if wal.boots.own.last() != Some(&last) {
+            wal.boots.own = [last].into();
         }
-        wal.begin_life(number, life, self.tail);
+        wal.begin_boot(number, boot, self.tail);
         wal.trim_due = true;
         (recovered, wal)
     }
@@ -496,7 +496,7 @@ impl WalRecovery {
                 replay.discard_before(valid_from);
             }
             Record::Repaired(partition) => self.partition(partition).damaged = false,
-            Record::Lives(ref lives) => self.known.lives.clone_from(lives),
+            Record::Boots(ref boots) => self.known.boots.clone_from(boots),
             Record::Commit(partition, entry) => self.partition(partition).commit = entry,
             Record::Trim(oldest) => self.known.oldest = self.known.oldest.max(oldest),
             Record::Entry { .. } | Record::Mark(_) | Record::Gap(_) => {
@@ -509,7 +509,7 @@ impl WalRecovery {
         self.known.holes.clone_from(&header.holes);
         self.known.oldest = self.known.oldest.max(header.oldest);
         self.known.damaged = header.damaged;
-        self.known.life = header.life;
+        self.known.boot = header.boot;
         self.known.unsynced = header.is_early.then_some(header.previous);
     }
 
@@ -539,6 +539,6 @@ impl WalRecovery {
     fn next_number(&self) -> u64 {
         let listed = self.segments.last().map_or(0, |segment| segment.0);
         let synced = self.synced_end.map_or(0, |end| end.segment);
-        listed.max(synced).max(self.known.oldest).max(self.known.life.number()) + 1
+        listed.max(synced).max(self.known.oldest).max(self.known.boot.number()) + 1
     }
 }

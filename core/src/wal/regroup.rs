@@ -4,18 +4,18 @@
 //! **Invariant: each partition recovers from its new log as it would from its old one**, with the
 //! same term, vote, snapshot, entries and damage. So no other node has to take part.
 //!
-//! **Invariant: each new log has a life above all old ones**, because partitions refuse writes of
-//! a life below one that they have seen.
+//! **Invariant: each new log has a boot above all old ones**, because partitions refuse writes of
+//! a boot below one that they have seen.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::partition::PartitionLog;
-use super::record::{Lives, SnapshotFile};
+use super::record::{Boots, SnapshotFile};
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
 use crate::config::{EngineConfig, SyncedEnd};
 use crate::event::Event;
-use crate::ids::{EngineId, Index, Life, PartitionId, Term};
+use crate::ids::{Boot, EngineId, Index, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 use crate::ring::Ring;
 use crate::time::Instant;
@@ -36,7 +36,7 @@ pub enum RegroupError {
 pub type SnapshotMove = (FileId, EngineId, EngineId);
 
 /// The new logs of a node. The driver passes the files of each old engine, and calls
-/// [`Regrouping::write`] after each piece and at the end. The new logs count only once all is done.
+/// [`Regrouping::write`] after each chunk and at the end. The new logs count only once all is done.
 #[derive(Debug)]
 pub struct Regrouping {
     old: Identity,
@@ -47,9 +47,9 @@ pub struct Regrouping {
     /// The newest of each of the [`COPIES`] so far.
     copies: BTreeMap<PartitionId, (SnapshotFile, EngineId)>,
     ring: Option<Ring>,
-    life: Life,
-    /// What each old engine knows of lives.
-    lives: BTreeMap<EngineId, Lives>,
+    boot: Boot,
+    /// What each old engine knows of boots.
+    boots: BTreeMap<EngineId, Boots>,
     /// Whether partitions without a record are damaged in any old log.
     damaged: bool,
 }
@@ -71,8 +71,8 @@ impl Regrouping {
             WalRecovery::new(identity, segment_bytes, &[]).finish(Beginning::default()).1
         };
         let logs = NewLogs((0..engines).map(log).collect());
-        let (reading, moves, copies, ring, life, lives, damaged) = <_>::default();
-        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, lives, damaged }
+        let (reading, moves, copies, ring, boot, boots, damaged) = <_>::default();
+        Self { old, segment_bytes, reading, logs, moves, copies, ring, boot, boots, damaged }
     }
 
     /// Begins to read an old engine, which has these files and sizes.
@@ -93,14 +93,14 @@ impl Regrouping {
         self.reading.as_ref()?.wants()
     }
 
-    /// Takes the next piece of that file.
-    pub fn feed_piece(
+    /// Takes the next chunk of that file.
+    pub fn feed_chunk(
         &mut self,
-        piece: &FileContent<'_>,
+        chunk: &FileContent<'_>,
         is_last: bool,
     ) -> Result<(), RegroupError> {
         let reading = self.reading.as_mut().expect("an engine has begun");
-        reading.feed_piece(piece, is_last, &mut self.logs).map_err(RegroupError::Unusable)
+        reading.feed_chunk(chunk, is_last, &mut self.logs).map_err(RegroupError::Unusable)
     }
 
     /// Takes over the partitions of an engine that wants no more files.
@@ -120,8 +120,8 @@ impl Regrouping {
             return Err(RegroupError::Damaged);
         }
         self.ring = self.ring.take().into_iter().chain(ring).max_by_key(Ring::epoch);
-        self.life = self.life.max(old.life);
-        self.lives.insert(from, old.lives.clone());
+        self.boot = self.boot.max(old.boot);
+        self.boots.insert(from, old.boots.clone());
         self.damaged = self.damaged || old.damaged;
         for (&id, log) in &old.partitions {
             if self.logs.takes(id) {
@@ -152,10 +152,10 @@ impl Regrouping {
                 log.durable = Some(file);
                 self.moves.push((file.file_id(id), from, new.identity.engine));
             }
-            new.raise_life(self.life, 0, self.damaged);
+            new.raise_boot(self.boot, 0, self.damaged);
             // All nodes choose the same predecessor, so what they know of each other still fits.
             let predecessor = EngineId(new.identity.engine.0 % self.old.engines);
-            new.lives = self.lives.get(&predecessor).cloned().unwrap_or_default();
+            new.boots = self.boots.get(&predecessor).cloned().unwrap_or_default();
         }
         core::mem::take(&mut self.moves)
     }
@@ -217,7 +217,7 @@ impl Wal {
         loop {
             self.flush(Instant(0), disk);
             if disk.ops.is_empty() {
-                assert!(self.buffer.is_empty() && !self.life_due, "all records are written");
+                assert!(self.buffer.is_empty() && !self.boot_due, "all records are written");
                 return Ok(());
             }
             perform(disk)?;

@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use super::load::LoggedEntry;
 use super::partition::PartitionLog;
 use super::places::Placed;
-use super::record::{Hole, Lives, Position, SnapshotFile, Tail};
+use super::record::{Boots, Hole, Position, SnapshotFile, Tail};
 use super::scan::EntryHead;
 use super::{Entries, Outline, RecoveredPartition};
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Boot, Index, NodeId, Term};
 use crate::message::EntryId;
 
 /// State of the last header and the records after it.
@@ -17,9 +17,9 @@ pub(super) struct Known {
     pub(super) holes: Vec<Hole>,
     pub(super) oldest: u64,
     pub(super) damaged: bool,
-    pub(super) life: Life,
-    /// The last note on lives.
-    pub(super) lives: Lives,
+    pub(super) boot: Boot,
+    /// The last note on boots.
+    pub(super) boots: Boots,
     /// The segment before the last one, if that is early.
     pub(super) unsynced: Option<Tail>,
 }

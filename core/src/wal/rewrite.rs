@@ -2,7 +2,7 @@
 //!
 //! **Invariant: a partition of the new log keeps all promises of the old one, or is damaged.**
 //!
-//! **Invariant: the new log has a life above that of the old one**, so no other node takes it for
+//! **Invariant: the new log has a boot above that of the old one**, so no other node takes it for
 //! an older copy.
 
 use alloc::collections::BTreeSet;
@@ -86,9 +86,9 @@ impl<'a, E> Rewrite<'a, E> {
             new.commit = old.commit;
             new.damaged = old.damaged || !self.complete.contains(id);
         }
-        self.new.raise_life(self.old.life, 0, self.old.damaged);
-        self.new.lives.clone_from(&self.old.lives);
-        assert!(self.new.life > self.old.life, "lives only grow");
+        self.new.raise_boot(self.old.boot, 0, self.old.damaged);
+        self.new.boots.clone_from(&self.old.boots);
+        assert!(self.new.boot > self.old.boot, "lives only grow");
         self.settle()
     }
 

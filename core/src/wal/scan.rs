@@ -8,7 +8,7 @@ use super::record::{ALIGN, Framed, Header, Hole, OtherVersion, Record, Tail, tak
 use crate::ids::{Index, PartitionId, Term};
 
 /// After this many holes, the rest of the segment is treated as one hole.
-const MOST_HOLES: usize = 64;
+const MAX_HOLES: usize = 64;
 
 /// Bytes of a typical record, to allocate memory for the items once.
 const USUAL: usize = 96;
@@ -23,7 +23,7 @@ pub(super) struct Scanned {
     /// The highest mark: the segment was synced up to here.
     synced: u64,
     /// The segment was at least this long, by a [`crate::config::SyncedEnd`].
-    least: u64,
+    min: u64,
     /// Bytes scanned: the end of the last item.
     length: u64,
     /// The size of the file, without and with the zeros at its end.
@@ -95,7 +95,7 @@ impl Scans {
 }
 
 impl Scanned {
-    /// Scans `file` but skips `known` holes. An earlier life continued without their content, so it
+    /// Scans `file` but skips `known` holes. An earlier boot continued without their content, so it
     /// must stay out even if it is readable now.
     pub(super) fn new(number: u64, file: &[u8], known: &[Hole]) -> Result<Self, WalError> {
         if known.iter().any(|hole| hole.contains(number, 0) && hole.to == u64::MAX) {
@@ -108,8 +108,7 @@ impl Scanned {
         let sizes = (0, 0);
         let intact = true;
         let skipped = false;
-        let empty =
-            Self { number, items, others, synced, least: 0, length, sizes, intact, skipped };
+        let empty = Self { number, items, others, synced, min: 0, length, sizes, intact, skipped };
         empty.read_on(file, known)
     }
 
@@ -152,7 +151,7 @@ impl Scanned {
             let from = at;
             at += ALIGN as u64;
             holes += 1;
-            while at < length && (holes > MOST_HOLES || read(file, number, at)?.is_none()) {
+            while at < length && (holes > MAX_HOLES || read(file, number, at)?.is_none()) {
                 at += ALIGN as u64;
             }
             chain = None;
@@ -185,7 +184,7 @@ impl Scanned {
     /// Notes that the segment was synced up to `end`, whatever is left of it.
     pub(super) fn was_synced_until(&mut self, end: u64) {
         self.synced = self.synced.max(end);
-        self.least = end;
+        self.min = end;
     }
 
     /// A segment whose file cannot be read though it is not empty.
@@ -196,7 +195,7 @@ impl Scanned {
         let sizes = (0, 0);
         let intact = false;
         let skipped = true;
-        Self { number, items, others: Vec::new(), synced, least: 0, length, sizes, intact, skipped }
+        Self { number, items, others: Vec::new(), synced, min: 0, length, sizes, intact, skipped }
     }
 
     /// The end of the valid part, as far as this segment alone shows, and whether a torn tail
@@ -213,7 +212,7 @@ impl Scanned {
                 return (from, true);
             }
         }
-        (self.length.max(self.least), false)
+        (self.length.max(self.min), false)
     }
 
     /// Whether this segment was written early and never synced, and a power cut has taken the end
@@ -281,7 +280,7 @@ impl Scanned {
                 self.push_other(Record::Snapshot { partition, valid_from, snapshot })
             }
             Record::Repaired(partition) => self.push_other(Record::Repaired(partition)),
-            Record::Lives(lives) => self.push_other(Record::Lives(lives)),
+            Record::Boots(boots) => self.push_other(Record::Boots(boots)),
             Record::Commit(partition, entry) => self.push_other(Record::Commit(partition, entry)),
             Record::Trim(oldest) => self.push_other(Record::Trim(oldest)),
         };

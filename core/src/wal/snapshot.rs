@@ -99,7 +99,7 @@ fn begin_frame(disk: &mut DiskBatch) -> usize {
     disk.bytes.len() - FRAME_HEAD
 }
 
-/// Reads the chunks of a snapshot file, which arrives in pieces of any size.
+/// Reads the chunks of a snapshot file, which arrives in chunks of any size.
 #[derive(Debug)]
 pub(super) struct SnapshotReader {
     partition: PartitionId,
@@ -118,14 +118,14 @@ impl SnapshotReader {
         Self { partition, description, seen, partial: Vec::new(), is_valid: None }
     }
 
-    /// Takes the next piece. `each` gets the valid chunks that end in it.
-    pub(super) fn feed(&mut self, piece: &[u8], each: &mut dyn FnMut(&[u8])) {
+    /// Takes the next chunk. `each` gets the valid chunks that end in it.
+    pub(super) fn feed(&mut self, chunk: &[u8], each: &mut dyn FnMut(&[u8])) {
         let mut partial = core::mem::take(&mut self.partial);
         let resumes = !partial.is_empty();
         if resumes {
-            partial.extend_from_slice(piece);
+            partial.extend_from_slice(chunk);
         }
-        let mut rest = if resumes { &partial } else { piece };
+        let mut rest = if resumes { &partial } else { chunk };
         while self.is_valid.is_none()
             && let Ok(after) = self.take_chunk(rest, each)
         {
@@ -174,7 +174,7 @@ impl SnapshotReader {
 }
 
 /// The number of consecutive chunks that salvage skips at most.
-const MOST_LOST: u32 = 8;
+const MAX_LOST: u32 = 8;
 
 /// All chunks of a damaged snapshot in order. Unreadable ones are empty.
 pub(super) fn salvage(
@@ -186,7 +186,7 @@ pub(super) fn salvage(
     let mut from = 0;
     while from < file.len() && (chunks.len() as u32) < description.chunks {
         let next = chunks.len() as u32;
-        let mut numbers = next..description.chunks.min(next.saturating_add(MOST_LOST));
+        let mut numbers = next..description.chunks.min(next.saturating_add(MAX_LOST));
         let found = numbers.find_map(|number| {
             Some((number, chunk_at(partition, description, number, &file[from..])?))
         });

@@ -13,7 +13,7 @@ use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 
 /// The least limit for unsynced bytes, so that small segments do not cause a sync for each chunk.
-const LEAST_UNSYNCED: u64 = 64 << 10;
+const MIN_UNSYNCED: u64 = 64 << 10;
 
 impl Wal {
     /// Begins a snapshot of a partition, which must have no other one in progress. Writes nothing
@@ -108,9 +108,9 @@ impl Wal {
     }
 
     /// Whether the snapshot in progress may get more chunks. If not, wait for [`Durable::Chunks`].
-    pub(crate) fn snapshot_has_room(&self, partition: PartitionId) -> bool {
+    pub(crate) fn snapshot_has_headroom(&self, partition: PartitionId) -> bool {
         let Some(OpenSnapshot::Writing(writer)) = self.open.get(&partition) else { return true };
-        writer.unsynced() < self.most_unsynced()
+        writer.unsynced() < self.max_unsynced()
     }
 
     /// Completes a snapshot: syncs the file, then names it in the log, then reports
@@ -168,7 +168,7 @@ impl Wal {
         }
         self.open.iter().find_map(|(&partition, open)| {
             let OpenSnapshot::Writing(writer) = open else { return None };
-            let due = writer.unsynced() >= self.most_unsynced() / 2;
+            let due = writer.unsynced() >= self.max_unsynced() / 2;
             due.then(|| {
                 (writer.file_id(), InFlight::Chunks(partition, writer.file_id(), writer.written()))
             })
@@ -205,8 +205,8 @@ impl Wal {
     }
 
     /// The most unsynced bytes of a snapshot. Syncs of the log have to wait for them.
-    fn most_unsynced(&self) -> u64 {
-        (self.segment_bytes / 4).max(LEAST_UNSYNCED)
+    fn max_unsynced(&self) -> u64 {
+        (self.segment_bytes / 4).max(MIN_UNSYNCED)
     }
 
     /// Writes the records of synced snapshots, in the order of completion.

@@ -93,7 +93,7 @@ impl Wal {
     pub fn flush(&mut self, now: Instant, disk: &mut DiskBatch) {
         self.copy();
         self.write(now, disk);
-        if self.life_due && self.buffer.is_empty() {
+        if self.boot_due && self.buffer.is_empty() {
             self.prepare_segment();
             self.write(now, disk);
         }
@@ -192,7 +192,7 @@ impl Wal {
         let is_synced = self.synced == self.written;
         // Recovery relies on the checkpoint of the segment before an early one.
         self.syncs.is_early =
-            self.wants_early_segments() && self.has_checkpoint() && !is_synced && !self.life_due;
+            self.wants_early_segments() && self.has_checkpoint() && !is_synced && !self.boot_due;
         assert!(
             !self.syncs.is_early || self.syncs.full_segments.is_empty(),
             "segments are synced in order"

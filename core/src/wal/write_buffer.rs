@@ -8,7 +8,7 @@ use super::record::{Position, Record, put, put_around};
 use crate::outputs::{DiskBatch, FileId};
 
 /// The least bytes of a part.
-const LEAST: usize = 16 << 10;
+const MIN: usize = 16 << 10;
 
 /// A buffer of contiguous records and gaps. Gaps are neither written nor read.
 ///
@@ -53,7 +53,7 @@ impl WriteBuffer {
     /// An empty buffer for segments of this size.
     pub(super) fn new(segment_bytes: u64) -> Self {
         let (closed, last) = Default::default();
-        let part_bytes = (segment_bytes as usize / 16).max(LEAST);
+        let part_bytes = (segment_bytes as usize / 16).max(MIN);
         Self { part_bytes, closed, last, length: 0 }
     }
 

@@ -10,13 +10,13 @@ use super::kept::Kept;
 use super::partition::PartitionLog;
 use super::places::Placed;
 use super::reads::Reads;
-use super::record::{COPY_DISTANCE, Header, Hole, Lives, Position, Record, SnapshotFile, Tail};
+use super::record::{Boots, COPY_DISTANCE, Header, Hole, Position, Record, SnapshotFile, Tail};
 use super::snapshot::SnapshotWriter;
 use super::sync::Syncs;
 use super::write_buffer::WriteBuffer;
 use super::{Durable, Identity};
 use crate::config::Fsync;
-use crate::ids::{Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, Index, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 use crate::time::Span;
 
@@ -27,7 +27,7 @@ use crate::time::Span;
 /// snapshot from a leader follow that snapshot. If syncs overlap, unsynced entries also pass the
 /// records of other snapshots.
 ///
-/// Nothing may be promised before [`Durable::Begun`]. Until then, the number of this life and the
+/// Nothing may be promised before [`Durable::Begun`]. Until then, the number of this boot and the
 /// recovered state may not be on disk.
 #[derive(Debug)]
 pub struct Wal {
@@ -35,14 +35,14 @@ pub struct Wal {
     pub(super) segment_bytes: u64,
     pub(super) fsync: Fsync,
     pub(super) sync_every: Span,
-    pub(super) life: Life,
-    /// The last life that recovery has found on the disk, or 0.
-    pub(super) previous_life: Life,
-    pub(super) lives: Lives,
-    /// The number of entries in this life when the driver last set the files aside.
+    pub(super) boot: Boot,
+    /// The last boot that recovery has found on the disk, or 0.
+    pub(super) previous_boot: Boot,
+    pub(super) boots: Boots,
+    /// The number of entries in this boot when the driver last set the files aside.
     pub(super) set_aside_at: Option<u64>,
-    /// Whether the next segment is the first one of this life.
-    pub(super) life_due: bool,
+    /// Whether the next segment is the first one of this boot.
+    pub(super) boot_due: bool,
     pub(super) partitions: BTreeMap<PartitionId, PartitionLog>,
     /// Whether partitions that are not in `partitions` are damaged.
     pub(super) damaged: bool,
@@ -74,7 +74,7 @@ pub struct Wal {
     pub(super) copies_from: u64,
     pub(super) pending: VecDeque<Pending>,
     pub(super) syncs: Syncs,
-    /// The number of entries written in this life.
+    /// The number of entries written in this boot.
     pub(super) records: u64,
     /// Snapshots in progress.
     pub(super) open: BTreeMap<PartitionId, OpenSnapshot>,
@@ -137,29 +137,29 @@ pub(super) struct FinishedSnapshot {
 }
 
 impl Wal {
-    /// The number of this life, larger than that of any earlier life on this disk. Messages may
+    /// The number of this boot, larger than that of any earlier boot on this disk. Messages may
     /// carry it after [`Durable::Begun`].
-    pub fn life(&self) -> Life {
-        self.life
+    pub fn boot(&self) -> Boot {
+        self.boot
     }
 
-    pub(crate) fn previous_life(&self) -> Life {
-        self.previous_life
+    pub(crate) fn previous_boot(&self) -> Boot {
+        self.previous_boot
     }
 
-    /// Begins a life above `above`. Other nodes know later lives of this node than its disk, so the
+    /// Begins a boot above `above`. Other nodes know later boots of this node than its disk, so the
     /// disk was restored to an older state. [`Durable::Begun`] is reported again. `damaged`: from
     /// then on, partitions without records are damaged.
-    pub(crate) fn raise_life(&mut self, above: Life, salt: u32, damaged: bool) {
+    pub(crate) fn raise_boot(&mut self, above: Boot, salt: u32, damaged: bool) {
         let number = above.number().max(self.number) + 1;
-        self.life = Life::new(number, salt);
-        self.life_due = true;
-        // The replicas are about to learn of all that the disk has missed below this life.
-        self.lives.own.clear();
+        self.boot = Boot::new(number, salt);
+        self.boot_due = true;
+        // The replicas are about to learn of all that the disk has missed below this boot.
+        self.boots.own.clear();
         self.damaged |= damaged;
     }
 
-    /// Marks a partition as damaged from the next life on.
+    /// Marks a partition as damaged from the next boot on.
     pub(crate) fn mark_damaged(&mut self, partition: PartitionId) {
         self.partition(partition).damaged = true;
     }
@@ -244,11 +244,11 @@ impl Wal {
         self.notify_at(end, Durable::Repaired { partition });
     }
 
-    /// The partition that should make a snapshot: the log is longer than `most` bytes, and it needs
+    /// The partition that should make a snapshot: the log is longer than `max` bytes, and it needs
     /// the oldest segment. `None` while such a snapshot is in progress.
-    pub(crate) fn wants_snapshot(&mut self, most: u64) -> Option<PartitionId> {
+    pub(crate) fn wants_snapshot(&mut self, max: u64) -> Option<PartitionId> {
         let oldest = self.segments.front().map_or(0, |segment| segment.0);
-        if self.bytes() <= most || oldest == self.number {
+        if self.bytes() <= max || oldest == self.number {
             return None;
         }
         let busy = |partition: &PartitionId| {
@@ -298,11 +298,11 @@ impl Wal {
             segment_bytes,
             fsync: Fsync::Always,
             sync_every: Span(0),
-            life: Life(0),
-            previous_life: Life(0),
-            lives: Lives::default(),
+            boot: Boot(0),
+            previous_boot: Boot(0),
+            boots: Boots::default(),
             set_aside_at: None,
-            life_due: false,
+            boot_due: false,
             partitions: BTreeMap::new(),
             damaged: false,
             holes: Vec::new(),
@@ -334,10 +334,10 @@ impl Wal {
         }
     }
 
-    /// Begins the first segment of a life.
-    pub(super) fn begin_life(&mut self, number: u64, life: Life, previous: Tail) {
-        self.life = life;
-        self.note_own_life();
+    /// Begins the first segment of a boot.
+    pub(super) fn begin_boot(&mut self, number: u64, boot: Boot, previous: Tail) {
+        self.boot = boot;
+        self.note_own_boot();
         if self.oldest == 0 {
             self.oldest = number;
         }
@@ -362,7 +362,7 @@ impl Wal {
         let header = Record::Header(Header {
             version: super::record::VERSION,
             identity: self.identity,
-            life: self.life,
+            boot: self.boot,
             oldest: self.oldest,
             previous,
             is_early: self.syncs.is_early,
@@ -377,8 +377,8 @@ impl Wal {
                 checkpoint.push(Record::Commit(partition, log.commit));
             }
         }
-        if !self.lives.note.is_empty() {
-            checkpoint.push(Record::Lives(self.lives.clone()));
+        if !self.boots.note.is_empty() {
+            checkpoint.push(Record::Boots(self.boots.clone()));
         }
         self.sum_snapshots();
         for copy in 0..2 {
@@ -398,11 +398,11 @@ impl Wal {
         if !self.buffer.is_empty() {
             return;
         }
-        if self.life_due || self.is_full() {
+        if self.boot_due || self.is_full() {
             let previous = Tail { segment: self.number, end: self.written, chain: self.chain };
             self.leave_segment();
-            if core::mem::take(&mut self.life_due) {
-                self.begin_life(self.life.number(), self.life, previous);
+            if core::mem::take(&mut self.boot_due) {
+                self.begin_boot(self.boot.number(), self.boot, previous);
             } else {
                 self.begin_segment(self.number + 1, previous);
             }
@@ -524,7 +524,7 @@ impl Wal {
         }
     }
 
-    /// Carries out what had to wait for the first record of this life.
+    /// Carries out what had to wait for the first record of this boot.
     fn run_deferred(&mut self, disk: &mut DiskBatch) {
         self.begun = true;
         for file in self.unused_files.drain(..) {

@@ -37,7 +37,7 @@ pub(crate) struct Host {
     /// When the engine wants its next turn.
     pub(crate) wake: u64,
     /// The most bytes of snapshots that one turn wrote to its disk.
-    pub(crate) most_snapshots: usize,
+    pub(crate) max_snapshots: usize,
 }
 
 impl Host {
@@ -52,7 +52,7 @@ impl Host {
         while let Some(file) = recovery.wants() {
             let halves = files.get(&file).map(|bytes| bytes.split_at(bytes.len() / 2));
             if let Some((first, _)) = halves {
-                recovery.feed_piece(first, false)?;
+                recovery.feed_chunk(first, false)?;
             }
             recovery.feed(halves.map(|(_, second)| second))?;
         }
@@ -67,7 +67,7 @@ impl Host {
             closed: Vec::new(),
             events: Vec::new(),
             wake: 0,
-            most_snapshots: 0,
+            max_snapshots: 0,
         };
         host.carry_out(synced_at);
         Ok(host)
@@ -137,7 +137,7 @@ impl Host {
                 DiskOp::Write { .. } | DiskOp::Remove { .. } => {}
             }
         }
-        self.most_snapshots = self.most_snapshots.max(snapshots);
+        self.max_snapshots = self.max_snapshots.max(snapshots);
         self.closed.append(&mut self.out.closes);
         self.events.append(&mut self.out.events);
         self.out.replies.drain(|client, bytes| self.replies.push((client, bytes.clone())));

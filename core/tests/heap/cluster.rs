@@ -42,11 +42,11 @@ pub(crate) struct Cluster {
     pub(crate) clients: BTreeMap<ClientId, Client>,
     /// The most bytes of the heap after a turn, and the most that clients have left unread.
     pub(crate) peak: usize,
-    pub(crate) most_unread: usize,
+    pub(crate) max_unread: usize,
     /// The bytes that nodes have sent each other.
     pub(crate) traffic: usize,
     /// The most bytes that one turn has allocated.
-    pub(crate) most_allocated: usize,
+    pub(crate) max_allocated: usize,
 }
 
 impl Cluster {
@@ -91,9 +91,9 @@ impl Cluster {
             engines,
             clients,
             peak: 0,
-            most_unread: 0,
+            max_unread: 0,
             traffic: 0,
-            most_allocated: 0,
+            max_allocated: 0,
         };
         for place in 0..sites.len() * ENGINES {
             let (node, engine) = names_of(place);
@@ -118,9 +118,10 @@ impl Cluster {
         self.engines.len()
     }
 
-    /// What all engines hold for clients by their books. The driver holds the output.
-    pub(crate) fn booked(&self) -> usize {
-        let held = |it: &Engine| HOLDERS[..3].iter().map(|by| it.books().held(*by)).sum::<usize>();
+    /// What all engines hold for clients by their accounts. The driver holds the output.
+    pub(crate) fn accounted(&self) -> usize {
+        let held =
+            |it: &Engine| HOLDERS[..3].iter().map(|by| it.accounts().held(*by)).sum::<usize>();
         self.engines.iter().map(|(engine, _)| held(engine)).sum()
     }
 
@@ -196,9 +197,9 @@ impl Cluster {
             }
         }
         turn.finish();
-        self.most_allocated = self.most_allocated.max(region.change().bytes_allocated);
+        self.max_allocated = self.max_allocated.max(region.change().bytes_allocated);
         self.peak = self.peak.max(crate::heap());
-        self.most_unread = self.most_unread.max(unread);
+        self.max_unread = self.max_unread.max(unread);
         self.carry_out(place, out);
     }
 

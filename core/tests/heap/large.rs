@@ -11,20 +11,20 @@ const LARGE: usize = 6_000_000;
 fn run(cluster: &mut Cluster, place: usize, commands: &str, replies: &str) {
     let lines: Vec<String> = commands.split("; ").map(String::from).collect();
     let client = cluster.connect((place, FAST), move |at| lines.get(at).cloned());
-    cluster.most_allocated = 0;
+    cluster.max_allocated = 0;
     cluster.run(4_000);
     assert_eq!(cluster.clients[&client].received, replies.len(), "{commands}");
 }
 
 #[test]
-fn a_large_value_crosses_partitions_in_pieces() {
+fn a_large_value_crosses_partitions_in_chunks() {
     let _alone = HEAP.lock().unwrap_or_else(PoisonError::into_inner);
     let cluster = &mut Cluster::sharded();
     run(cluster, 0, &format!("SET a {}", "v".repeat(LARGE)), "+OK\r\n");
     // These keys lie in all four partitions.
     for commands in ["COPY a b; STRLEN b", "RENAMENX b c; STRLEN c", "RENAMENX c d; STRLEN d"] {
         run(cluster, 0, commands, ":1\r\n:6000000\r\n");
-        assert!(cluster.most_allocated < 2 * LARGE, "{commands}: {}", cluster.most_allocated);
+        assert!(cluster.max_allocated < 2 * LARGE, "{commands}: {}", cluster.max_allocated);
     }
 }
 
@@ -37,7 +37,7 @@ fn the_log_and_the_links_share_a_large_eventual_value() {
     run(cluster, 0, "SELECT 1; APPEND a end", "+OK\r\n:6000003\r\n");
     // The simulator gets a copy of each batch.
     let copies = 1 + usize::from(cfg!(feature = "simulation"));
-    assert!(cluster.most_allocated < (copies + 1) * LARGE, "{}", cluster.most_allocated);
+    assert!(cluster.max_allocated < (copies + 1) * LARGE, "{}", cluster.max_allocated);
     run(cluster, 2, "SELECT 1; GETRANGE a 6000000 -1", "+OK\r\n$3\r\nend\r\n");
 }
 
@@ -65,11 +65,11 @@ fn a_script_builds_no_more_of_its_result_than_it_may_return() {
                   for\ti=1,600\tdo\tt[i]=s\tend\treturn(t)";
     let commands = format!("EVAL {script} 0");
     let client = cluster.connect((0, FAST), move |at| (at == 0).then(|| commands.clone()));
-    cluster.most_allocated = 0;
+    cluster.max_allocated = 0;
     cluster.run(1_000);
     let error = "-ERR the script would store or return more than 1 MB; nothing was changed";
     assert!((error.len()..1 << 10).contains(&cluster.clients[&client].received));
-    assert!((ITEM / 2..8 * ITEM).contains(&cluster.most_allocated), "{}", cluster.most_allocated);
+    assert!((ITEM / 2..8 * ITEM).contains(&cluster.max_allocated), "{}", cluster.max_allocated);
 }
 
 fn allocated() -> usize {

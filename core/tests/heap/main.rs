@@ -1,4 +1,4 @@
-//! Compares the books of engines with the real heap, under greedy clients.
+//! Compares the accounts of engines with the real heap, under greedy clients.
 
 mod cluster;
 mod large;
@@ -59,30 +59,33 @@ fn start() -> (MutexGuard<'static, ()>, Cluster) {
 fn run_within_budget(cluster: &mut Cluster, millis: u64, case: &str) {
     let before = heap();
     cluster.peak = before;
-    cluster.most_unread = 0;
+    cluster.max_unread = 0;
     cluster.run(millis);
     let grown = cluster.peak - before;
-    let unread = cluster.most_unread;
+    let unread = cluster.max_unread;
     assert!(grown <= 2 * (SHARE + ITEM), "{case}: the heap grows by {grown}");
     assert!(unread <= SHARE + ITEM, "{case}: {unread} bytes are unread");
 }
 
 #[test]
-fn the_books_follow_the_heap() {
+fn the_accounts_follow_the_heap() {
     let (_turn, mut cluster) = start();
     for (name, command) in HOARDS {
         cluster.run(600);
         let before = heap();
-        let booked_before = cluster.booked();
+        let accounted_before = cluster.accounted();
         let count = if name == "blocked" { 1 } else { 200 };
         cluster.connect((0, FAST), move |at| (at < count).then(|| command(at)));
         cluster.run(if name == "watches" { 7_000 } else { 1_500 });
         let real = heap() - before;
-        let booked = cluster.booked() - booked_before;
-        assert!(real < 2 * booked && booked < 2 * real, "{name}: {booked} stand for {real} bytes");
+        let accounted = cluster.accounted() - accounted_before;
+        assert!(
+            real < 2 * accounted && accounted < 2 * real,
+            "{name}: {accounted} stand for {real} bytes"
+        );
         cluster.disconnect_all();
         cluster.run(1_000);
-        assert_eq!(cluster.booked(), booked_before, "{name}");
+        assert_eq!(cluster.accounted(), accounted_before, "{name}");
         assert!(heap() < before + real / 2, "{name}: {} of {real} bytes stay", heap() - before);
     }
 }
@@ -135,8 +138,8 @@ fn a_crowd_of_watchers_stays_within_the_budget() {
         let crowd: Vec<_> = (0..200).map(|_| cluster.connect((place, FAST), once)).collect();
         let case = format!("engine {place}");
         run_within_budget(&mut cluster, 500, &case);
-        let most = crowd.iter().map(|it| cluster.clients[it].received).max();
-        assert!(most > Some(VALUE / 4), "{case}: some are served, {most:?}");
+        let max = crowd.iter().map(|it| cluster.clients[it].received).max();
+        assert!(max > Some(VALUE / 4), "{case}: some are served, {max:?}");
         cluster.disconnect_all();
     }
 }
@@ -215,12 +218,12 @@ fn large_replies_to_scripts_arrive_at_the_pace_of_their_reader() {
                 _ => Some(format!("EVAL {SCRIPT} 1 count {key}")),
             }
         });
-        cluster.most_unread = 0;
+        cluster.max_unread = 0;
         cluster.run(4_000);
         let client = &cluster.clients[&reader];
         let large = if is_in_multi { 30 } else { 90 };
         assert_eq!((client.received / REPLY, client.is_closed), (large, false), "engine {place}");
-        assert!(cluster.most_unread <= SHARE + ITEM, "engine {place}: {}", cluster.most_unread);
+        assert!(cluster.max_unread <= SHARE + ITEM, "engine {place}: {}", cluster.max_unread);
     }
 }
 

@@ -27,8 +27,9 @@ impl Map {
     /// The state of the cluster as a node reports it. While it does not know all replicas, the
     /// addresses of `before` stay. After that, missing nodes have left the cluster.
     pub(crate) fn of(status: &StatusResponse, before: &Self) -> Self {
-        let door = |node: &&crate::proto::Node| (1..=u32::from(u16::MAX)).contains(&node.grpc_port);
-        let told = status.nodes.iter().filter(door).map(|node| {
+        let has_port =
+            |node: &&crate::proto::Node| (1..=u32::from(u16::MAX)).contains(&node.grpc_port);
+        let told = status.nodes.iter().filter(has_port).map(|node| {
             let up = node.state == "alive" || node.state == "suspect";
             (node.node, KnownNode { address: address(&node.host, node.grpc_port), up })
         });

@@ -4,7 +4,7 @@
 
 use std::io::{self, Read};
 
-use driftless_core::rdb::{Form, Piece, Source, checksum};
+use driftless_core::rdb::{Chunk, Form, Source, checksum};
 
 use crate::backup::script::{Fault, STRING_BYTES, Survey};
 use crate::backup::spool::Spool;
@@ -30,7 +30,7 @@ pub(super) struct Framer<'f> {
     before: (u64, u64),
     /// The bytes since [`Framer::begin`], as long as they fit.
     kept: Vec<u8>,
-    room: Option<usize>,
+    headroom: Option<usize>,
     /// Gets all bytes during [`Framer::spool`].
     copy: Option<Spool>,
 }
@@ -38,7 +38,7 @@ pub(super) struct Framer<'f> {
 impl<'f> Framer<'f> {
     pub(super) fn new(file: &'f mut dyn Read) -> Self {
         let (buffer, kept) = <_>::default();
-        Self { file, buffer, taken: 0, before: (0, 0), kept, room: None, copy: None }
+        Self { file, buffer, taken: 0, before: (0, 0), kept, headroom: None, copy: None }
     }
 
     /// The offset of the next byte.
@@ -56,25 +56,25 @@ impl<'f> Framer<'f> {
         Read::chain(&self.buffer[self.taken..], &mut *self.file)
     }
 
-    /// Keeps the next bytes behind `start`, unless they are more than `most`.
-    pub(super) fn begin(&mut self, start: &[u8], most: usize) {
+    /// Keeps the next bytes behind `start`, unless they are more than `max`.
+    pub(super) fn begin(&mut self, start: &[u8], max: usize) {
         self.kept.clear();
         self.kept.extend_from_slice(start);
-        self.room = Some(most);
+        self.headroom = Some(max);
     }
 
     /// The bytes since [`Framer::begin`]; `None` if they were too many.
     pub(super) fn end(&mut self) -> Option<&[u8]> {
-        self.room.take().map(|_| &self.kept[..])
+        self.headroom.take().map(|_| &self.kept[..])
     }
 
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
         let mut array = [0; N];
         let mut filled = 0;
         while filled < N {
-            let piece = self.piece(N - filled)?;
-            array[filled..filled + piece.len()].copy_from_slice(piece);
-            filled += piece.len();
+            let chunk = self.chunk(N - filled)?;
+            array[filled..filled + chunk.len()].copy_from_slice(chunk);
+            filled += chunk.len();
         }
         Ok(array)
     }
@@ -106,12 +106,12 @@ impl<'f> Framer<'f> {
         self.pass(stored as usize)
     }
 
-    /// Reads a string. One of more than `most` stored bytes is empty.
-    pub(super) fn owned_string(&mut self, most: usize) -> Result<Vec<u8>, Fault> {
-        self.begin(&[], most);
+    /// Reads a string. One of more than `max` stored bytes is empty.
+    pub(super) fn owned_string(&mut self, max: usize) -> Result<Vec<u8>, Fault> {
+        self.begin(&[], max);
         self.string()?;
         let Some(bytes) = self.end() else { return Ok(Vec::new()) };
-        Ok(Source::new(bytes).string(&mut Survey(|_: Piece<'_>| ()))?.into_owned())
+        Ok(Source::new(bytes).string(&mut Survey(|_: Chunk<'_>| ()))?.into_owned())
     }
 
     /// Reads the length of the next string, if that is long and stored as it is.
@@ -125,15 +125,15 @@ impl<'f> Framer<'f> {
     }
 
     /// Shows the next `count` bytes to a function.
-    pub(super) fn each_piece<E: From<io::Error>>(
+    pub(super) fn each_chunk<E: From<io::Error>>(
         &mut self,
         mut count: u64,
         mut take: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         while count > 0 {
-            let piece = self.piece(count.min(READ_BYTES as u64) as usize)?;
-            count -= piece.len() as u64;
-            take(piece)?;
+            let chunk = self.chunk(count.min(READ_BYTES as u64) as usize)?;
+            count -= chunk.len() as u64;
+            take(chunk)?;
         }
         Ok(())
     }
@@ -249,8 +249,8 @@ impl<'f> Framer<'f> {
     }
 
     fn pass(&mut self, count: usize) -> Result<(), Fault> {
-        self.room = self.room.filter(|room| count <= *room);
-        self.each_piece(count as u64, |_| Ok(()))
+        self.headroom = self.headroom.filter(|headroom| count <= *headroom);
+        self.each_chunk(count as u64, |_| Ok(()))
     }
 
     /// Sees that the buffer has a byte to take.
@@ -268,17 +268,17 @@ impl<'f> Framer<'f> {
         if count? == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
     }
 
-    /// Takes between one and `most` bytes.
-    fn piece(&mut self, most: usize) -> io::Result<&[u8]> {
+    /// Takes between one and `max` bytes.
+    fn chunk(&mut self, max: usize) -> io::Result<&[u8]> {
         self.fill()?;
-        let piece = &self.buffer[self.taken..self.buffer.len().min(self.taken + most)];
-        self.taken += piece.len();
-        self.room = self.room.and_then(|room| room.checked_sub(piece.len()));
-        if self.room.is_some() {
-            self.kept.try_reserve(piece.len())?;
-            self.kept.extend_from_slice(piece);
+        let chunk = &self.buffer[self.taken..self.buffer.len().min(self.taken + max)];
+        self.taken += chunk.len();
+        self.headroom = self.headroom.and_then(|headroom| headroom.checked_sub(chunk.len()));
+        if self.headroom.is_some() {
+            self.kept.try_reserve(chunk.len())?;
+            self.kept.extend_from_slice(chunk);
         }
-        self.copy.as_mut().map_or(Ok(()), |copy| copy.push(piece))?;
-        Ok(piece)
+        self.copy.as_mut().map_or(Ok(()), |copy| copy.push(chunk))?;
+        Ok(chunk)
     }
 }

@@ -13,7 +13,7 @@
 //! name `driftless` and the value `NAME TEXT`. There, a search index is a note too, because a Redis
 //! without the module would refuse a record of it.
 
-use crate::answer::put_command;
+use crate::reply::put_command;
 
 /// The first bytes of a backup in the form of commands.
 pub(super) const HEADER: &[u8] = b"*2\r\n$4\r\nECHO\r\n$18\r\ndriftless backup 1\r\n";

@@ -1,19 +1,19 @@
-//! Turns the answers to `BACKUP BEGIN` and `BACKUP NEXT` into a backup of one moment.
+//! Turns the replies to `BACKUP BEGIN` and `BACKUP NEXT` into a backup of one moment.
 
 use std::io;
 
 use driftless_core::WallTime;
 use driftless_core::command::contents::Pages;
 
-use crate::answer::{Answer, is_for_now};
 use crate::backup::{Writer, invalid};
+use crate::reply::{Reply, is_for_now};
 
 const EVENTUAL_ONLY: &str = "the backup has only the eventual keyspaces and the users: it lacks \
                              consensus keyspaces, functions and notify-keyspace-events";
 const UNKNOWN_FORM: &str =
     "the node has sent a page of an unknown form: use a program of its version";
 
-/// A backup between its first answer and its last. Memory holds one page, or one large element.
+/// A backup between its first reply and its last. Memory holds one page, or one large element.
 #[derive(Debug)]
 pub struct Moment {
     pages: Pages,
@@ -28,13 +28,13 @@ impl Moment {
     /// The command that asks for a page.
     pub const NEXT: [&str; 2] = ["BACKUP", "NEXT"];
 
-    /// Takes the answer to [`Moment::BEGIN`]. Here and for pages, an error of the kind
+    /// Takes the reply to [`Moment::BEGIN`]. Here and for pages, an error of the kind
     /// [`io::ErrorKind::ResourceBusy`] means that another backup may succeed.
-    pub fn begin(answer: Answer, writer: &mut Writer) -> io::Result<Self> {
-        let parts = parts(answer)?;
+    pub fn begin(reply: Reply, writer: &mut Writer) -> io::Result<Self> {
+        let parts = parts(reply)?;
         let (settings, users) = match &parts[..] {
-            [Answer::Integer(_), settings] => (settings, None),
-            [Answer::Integer(_), settings, users] => (settings, Some(users)),
+            [Reply::Integer(_), settings] => (settings, None),
+            [Reply::Integer(_), settings, users] => (settings, Some(users)),
             _ => return Err(unexpected()),
         };
         each_pair(settings, |name, value| {
@@ -52,13 +52,12 @@ impl Moment {
         self.is_eventual_only.then_some(EVENTUAL_ONLY)
     }
 
-    /// Takes an answer to [`Moment::NEXT`]. Returns whether the backup goes on.
-    pub fn take(&mut self, answer: Answer, writer: &mut Writer) -> io::Result<bool> {
-        if answer == Answer::Null {
+    /// Takes a reply to [`Moment::NEXT`]. Returns whether the backup goes on.
+    pub fn take(&mut self, reply: Reply, writer: &mut Writer) -> io::Result<bool> {
+        if reply == Reply::Null {
             return if self.pages.is_between_keys() { Ok(false) } else { Err(unexpected()) };
         }
-        let [Answer::Integer(now), Answer::Integer(skew), Answer::Bulk(chunk)] =
-            &parts(answer)?[..]
+        let [Reply::Integer(now), Reply::Integer(skew), Reply::Bulk(chunk)] = &parts(reply)?[..]
         else {
             return Err(unexpected());
         };
@@ -72,23 +71,23 @@ impl Moment {
 
 /// Visits an array of names and values.
 fn each_pair(
-    list: &Answer,
+    list: &Reply,
     mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
-    let Answer::Array(words) = list else { return Err(unexpected()) };
+    let Reply::Array(words) = list else { return Err(unexpected()) };
     words.chunks(2).try_for_each(|pair| match pair {
-        [Answer::Bulk(name), Answer::Bulk(value)] => visit(name, value),
+        [Reply::Bulk(name), Reply::Bulk(value)] => visit(name, value),
         _ => Err(unexpected()),
     })
 }
 
-fn parts(answer: Answer) -> io::Result<Vec<Answer>> {
-    match answer {
-        Answer::Array(parts) => Ok(parts),
-        Answer::Error(text) if is_for_now(&text) => {
+fn parts(reply: Reply) -> io::Result<Vec<Reply>> {
+    match reply {
+        Reply::Array(parts) => Ok(parts),
+        Reply::Error(text) if is_for_now(&text) => {
             Err(io::Error::new(io::ErrorKind::ResourceBusy, text))
         }
-        Answer::Error(text) => Err(io::Error::other(text)),
+        Reply::Error(text) => Err(io::Error::other(text)),
         _ => Err(unexpected()),
     }
 }

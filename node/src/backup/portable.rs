@@ -3,7 +3,7 @@
 use driftless_core::bytes::Malformed;
 use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{
-    Form, Payload, Piece, put_length, put_module_payload, put_payload, put_string,
+    Chunk, Form, Payload, put_length, put_module_payload, put_payload, put_string,
 };
 
 use crate::backup::script::{Fault, Survey, decode, module_text};
@@ -39,8 +39,8 @@ fn rewrite(payload: &[u8]) -> Result<Vec<u8>, Fault> {
 fn plain_hash(form: Form, body: &[u8]) -> Result<Vec<u8>, Fault> {
     let mut count = 0;
     let mut fields = Vec::new();
-    let mut survey = Survey(|piece: Piece<'_>| {
-        let Piece::Field(field) = piece else { unreachable!("a hash has fields") };
+    let mut survey = Survey(|chunk: Chunk<'_>| {
+        let Chunk::Field(field) = chunk else { unreachable!("a hash has fields") };
         count += 1;
         put_string(&mut fields, field.name);
         put_string(&mut fields, field.value);

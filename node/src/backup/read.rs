@@ -21,11 +21,13 @@ use driftless_core::rdb::Form;
 pub use input::Input;
 pub use words::split;
 
-use crate::answer::Answer;
 use crate::backup::marks::{HEADER, Note};
 use crate::backup::{gzip, invalid, resembles};
 use crate::indexes::Index;
-use crate::{clock, unicode, value};
+use crate::local_client::value;
+use crate::reply::Reply;
+use crate::system::clock;
+use crate::unicode;
 
 const EMPTY: &str = "the file is empty: 0.1.0 saved a cluster without keys that way, but a later \
                      backup is never empty";
@@ -204,7 +206,7 @@ struct Reading<'t> {
 
 impl<'t> Reading<'t> {
     /// Largest number of entries in each list of [`Contents`].
-    const MOST_NOTED: usize = 1 << 16;
+    const MAX_NOTED: usize = 1 << 16;
 
     fn new(target: Option<&'t mut dyn Target>) -> Self {
         Self {
@@ -320,11 +322,11 @@ impl<'t> Reading<'t> {
 
     fn bound(&self, place: Place) -> io::Result<()> {
         let Contents { users, settings, skipped, warnings, .. } = &self.contents;
-        if users.len() + settings.len() + skipped.len() + warnings.len() <= Self::MOST_NOTED {
+        if users.len() + settings.len() + skipped.len() + warnings.len() <= Self::MAX_NOTED {
             return Ok(());
         }
-        let most = Self::MOST_NOTED;
-        Err(invalid(format!("{place}: more than {most} users, settings and types of modules")))
+        let max = Self::MAX_NOTED;
+        Err(invalid(format!("{place}: more than {max} users, settings and types of modules")))
     }
 }
 
@@ -332,15 +334,15 @@ impl<'t> Reading<'t> {
 /// from a pipe does not wait for the next one.
 fn peek<R: Read>(mut file: R) -> io::Result<(Vec<u8>, impl Read)> {
     let mut head = Vec::new();
-    let mut piece = [0; 256];
+    let mut chunk = [0; 256];
     let may_be_longer = |head: &[u8]| {
         let mut magics = [HEADER, gzip::HEADER].into_iter().chain(rdb::MAGICS);
         magics.any(|magic| head.len() < magic.len() && resembles(head, magic))
     };
     while may_be_longer(&head) {
-        match file.read(&mut piece)? {
+        match file.read(&mut chunk)? {
             0 => break,
-            count => head.extend_from_slice(&piece[..count]),
+            count => head.extend_from_slice(&chunk[..count]),
         }
     }
     Ok((head.clone(), io::Cursor::new(head).chain(file)))
@@ -348,5 +350,5 @@ fn peek<R: Read>(mut file: R) -> io::Result<(Vec<u8>, impl Read)> {
 
 /// The words of a RESP array in a note.
 fn words_in(array: &[u8]) -> Option<Vec<Vec<u8>>> {
-    value::elements(Answer::parse(array).ok()??.0)
+    value::elements(Reply::parse(array).ok()??.0)
 }

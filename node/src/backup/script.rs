@@ -12,7 +12,7 @@ use std::io::{self, Read};
 
 use driftless_core::bytes::Malformed;
 use driftless_core::command::types::ModuleType;
-use driftless_core::rdb::{Form, HashField, Payload, Piece, Sink, Source, put_module_payload};
+use driftless_core::rdb::{Chunk, Form, HashField, Payload, Sink, Source, put_module_payload};
 
 use crate::backup::{invalid, stream_parts};
 
@@ -237,15 +237,15 @@ impl<'a, 'e> Script<'a, 'e> {
 impl Sink for Script<'_, '_> {
     type Error = Fault;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Fault> {
-        match piece {
-            Piece::String(string) => self.string(string),
-            Piece::Element(element) => self.element("RPUSH", &[element]),
-            Piece::Member(member) => self.element("SADD", &[member]),
-            Piece::Scored(member, score) => {
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Fault> {
+        match chunk {
+            Chunk::String(string) => self.string(string),
+            Chunk::Element(element) => self.element("RPUSH", &[element]),
+            Chunk::Member(member) => self.element("SADD", &[member]),
+            Chunk::Scored(member, score) => {
                 self.element("ZADD", &[format!("{score:?}").as_bytes(), member])
             }
-            Piece::Field(HashField { name, value, expires_at }) => {
+            Chunk::Field(HashField { name, value, expires_at }) => {
                 self.element("HSET", &[name, value])?;
                 if let Some(at) = expires_at {
                     self.progress.batch.deadlines.entry(at).or_default().push(name.to_vec());
@@ -261,14 +261,14 @@ impl Sink for Script<'_, '_> {
     }
 }
 
-/// Shows each piece to a function.
+/// Shows each chunk to a function.
 pub(super) struct Survey<F>(pub(super) F);
 
-impl<F: FnMut(Piece<'_>)> Sink for Survey<F> {
+impl<F: FnMut(Chunk<'_>)> Sink for Survey<F> {
     type Error = Fault;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Fault> {
-        self.0(piece);
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Fault> {
+        self.0(chunk);
         Ok(())
     }
 
@@ -291,7 +291,7 @@ pub(super) fn decode(
 /// The text in the fields of a module's value. No byte may follow them.
 pub(super) fn module_text(fields: &[u8]) -> Result<Cow<'_, [u8]>, Fault> {
     let mut source = Source::new(fields);
-    let text = source.module_string(&mut Survey(|_: Piece<'_>| ()))?;
+    let text = source.module_string(&mut Survey(|_: Chunk<'_>| ()))?;
     if source.rest().is_empty() { Ok(text) } else { Err(Fault::Malformed) }
 }
 

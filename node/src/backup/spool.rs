@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::disk::private_file;
-use crate::usage;
+use crate::system::usage;
 
 /// Bytes that stay in memory.
 const MEMORY_BYTES: usize = 2 << 20;
@@ -62,16 +62,16 @@ impl Spool {
     }
 
     pub(super) fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
-        for piece in bytes.chunks(MEMORY_BYTES) {
-            if self.tail.len() + piece.len() > MEMORY_BYTES {
+        for chunk in bytes.chunks(MEMORY_BYTES) {
+            if self.tail.len() + chunk.len() > MEMORY_BYTES {
                 self.store().map_err(|error| {
                     let folder = self.folder();
                     let text = format!("cannot spool a large key in {}: {error}", folder.display());
                     io::Error::new(error.kind(), text)
                 })?;
             }
-            self.tail.try_reserve(piece.len())?;
-            self.tail.extend_from_slice(piece);
+            self.tail.try_reserve(chunk.len())?;
+            self.tail.extend_from_slice(chunk);
         }
         Ok(())
     }

@@ -6,7 +6,7 @@
 use std::io::Read;
 
 use driftless_core::rdb::{
-    Consumer, ConsumerGroup, Form, Holder, Pending, Piece, Sink, Source, StreamId, StreamNodes,
+    Chunk, Consumer, ConsumerGroup, Form, Holder, Pending, Sink, Source, StreamId, StreamNodes,
     StreamPart, StreamState,
 };
 
@@ -138,8 +138,8 @@ struct Entries<'a, 't>(&'a mut Take<'t>);
 impl Sink for Entries<'_, '_> {
     type Error = Fault;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Fault> {
-        let Piece::Entry(id, fields) = piece else { unreachable!("a node has only entries") };
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Fault> {
+        let Chunk::Entry(id, fields) = chunk else { unreachable!("a node has only entries") };
         let fields: Vec<_> = fields.pairs().map(|pair| pair.map(|word| word.to_vec())).collect();
         self.0(StreamPart::Entry(id, &fields))
     }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use driftless_core::rdb::{self, Version, checksum, put_length, put_string};
 use tokio::sync::mpsc;
 
-use crate::answer::put_command;
 use crate::backup::gzip::Compressor;
 use crate::backup::marks::{
     ALIASES, DOCUMENTS, HEADER, INDEXES, Note, OWNER, end_text, opcode, put_mark,
@@ -18,6 +17,7 @@ use crate::backup::script::{Body, Script};
 use crate::backup::sink::Sink;
 use crate::backup::{invalid, older, version};
 use crate::indexes::Index;
+use crate::reply::put_command;
 
 /// Bytes that are collected for one write.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -378,9 +378,9 @@ impl Destination {
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let piece = &bytes[..bytes.len().min(BUFFER_BYTES)];
-        self.buffer.extend_from_slice(piece);
-        self.spill().map(|()| piece.len())
+        let chunk = &bytes[..bytes.len().min(BUFFER_BYTES)];
+        self.buffer.extend_from_slice(chunk);
+        self.spill().map(|()| chunk.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

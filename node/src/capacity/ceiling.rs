@@ -1,15 +1,15 @@
 //! Lowers the memory limit of a cache whose keys do not fit into its process, even defragmented.
 //! The leaders then evict for it as for any other limit.
 //!
-//! **Invariant: only keys and unbooked memory lower the limit, and only while eviction helps.** The
-//! buffers of clients, logs and snapshots come and go, so they cost no key.
+//! **Invariant: only keys and unaccounted memory lower the limit, and only while eviction helps.**
+//! The buffers of clients, logs and snapshots come and go, so they cost no key.
 
 use driftless_core::budget::{Heap, Holder};
-use driftless_core::room::Occupancy;
+use driftless_core::headroom::Occupancy;
 use driftless_core::{Instant, Span};
 
 /// How long a shortage lasts before it counts. Meanwhile the engines close the clients behind it.
-const PATIENCE: Span = Span::millis(1_000);
+const TIMEOUT: Span = Span::millis(1_000);
 
 /// The pause after a futile attempt, whose cause may pass. Each further one is eight times as long.
 const FIRST_REST: Span = Span::millis(10_000);
@@ -36,7 +36,7 @@ struct Shortage {
 #[derive(Clone, Copy, Debug)]
 struct Lasting {
     keys: usize,
-    unbooked: usize,
+    unaccounted: usize,
 }
 
 impl Ceiling {
@@ -48,25 +48,25 @@ impl Ceiling {
     /// Takes a measurement at which no engine defragments. Keys within `share` are not to blame,
     /// so they go only if writes would stop otherwise. Returns whether it has lowered the limit.
     pub(super) fn note(&mut self, heap: &Heap, share: usize, now: Instant) -> bool {
-        let keys = heap.booked.by(Holder::Keys);
-        let unbooked = heap.unbooked();
+        let keys = heap.accounted.by(Holder::Keys);
+        let unaccounted = heap.unaccounted();
         let mark = heap.limit - if keys > share { heap.reserve() } else { heap.reserve() / 2 };
-        let fits = mark.saturating_sub(unbooked + 2 * heap.margin());
-        if keys + unbooked <= mark {
+        let fits = mark.saturating_sub(unaccounted + 2 * heap.margin());
+        if keys + unaccounted <= mark {
             self.fitting = self.fitting.map(|before| before.max(fits));
             self.shortage = None;
             return false;
         }
-        let due = now.plus(PATIENCE);
+        let due = now.plus(TIMEOUT);
         let shortage =
             self.shortage.get_or_insert(Shortage { due, rest: FIRST_REST, before: None });
         if fits == 0 || now < shortage.due {
             return false;
         }
-        let before = *shortage.before.get_or_insert(Lasting { keys, unbooked });
+        let before = *shortage.before.get_or_insert(Lasting { keys, unaccounted });
         let evicted = before.keys.saturating_sub(keys);
         // Writes go on meanwhile, so only a large eviction shows its effect.
-        if evicted >= heap.reserve() / 2 && unbooked > before.unbooked + evicted / 4 * 3 {
+        if evicted >= heap.reserve() / 2 && unaccounted > before.unaccounted + evicted / 4 * 3 {
             let rest = shortage.rest;
             *shortage = Shortage { due: now.plus(rest), rest: Span(8 * rest.0), before: None };
             self.fitting = None;
@@ -85,22 +85,26 @@ mod tests {
 
     use super::*;
 
-    /// Takes the MB of keys, of clients and of unbooked memory in each second, in a process of
+    /// Takes the MB of keys, of clients and of unaccounted memory in each second, in a process of
     /// 256 MB. Returns the MB of keys that may stay after each.
     fn kept<const N: usize>(seconds: [[usize; 3]; N]) -> [Option<usize>; N] {
         let mut ceiling = Ceiling::default();
         let mut now = Instant(0);
         seconds.map(|megabytes| {
-            let [keys, output, unbooked] = megabytes.map(|it| it << 20);
-            let booked = Held::default().with(Holder::Keys, keys).with(Holder::Output, output);
-            now = now.plus(PATIENCE);
-            ceiling.note(&Heap::new(256 << 20, keys + output + unbooked, booked), 96 << 20, now);
+            let [keys, output, unaccounted] = megabytes.map(|it| it << 20);
+            let accounted = Held::default().with(Holder::Keys, keys).with(Holder::Output, output);
+            now = now.plus(TIMEOUT);
+            ceiling.note(
+                &Heap::new(256 << 20, keys + output + unaccounted, accounted),
+                96 << 20,
+                now,
+            );
             ceiling.fitting.map(|bytes| bytes >> 20)
         })
     }
 
     #[test]
-    fn the_limit_falls_in_steps_and_rises_with_the_room() {
+    fn the_limit_falls_in_steps_and_rises_with_the_headroom() {
         let seconds = [[180, 0, 50], [180, 0, 50], [150, 0, 46], [130, 0, 46], [130, 0, 30]];
         assert_eq!(kept(seconds), [None, Some(150), Some(130), Some(130), Some(146)]);
     }

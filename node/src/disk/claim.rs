@@ -30,7 +30,7 @@ use super::spare;
 use super::synced::{HadLog, prepare_folders};
 use super::{Directory, Disk, Disks, Found, Keeping, engine_folder, with_advice};
 use crate::error::NodeError;
-use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir, without_return};
+use crate::settings::{Flags, MAX_NODES, Membership, Settings, Shared, node_dir, without_return};
 
 /// Version of the directory's layout, at level 0 of the protocol. Each level adds one, so that a
 /// release refuses a directory with rings and entries that it cannot read.
@@ -172,7 +172,7 @@ fn refuse_beside_return(path: &Path) -> Result<(), NodeError> {
 /// Returns the number, and the lock for [`Claim::holding`].
 pub fn vacant_directory(flags: &Flags) -> Option<(u32, File)> {
     let founders = flags.founders();
-    let ranked = (1..=MOST_NODES).filter_map(|node| {
+    let ranked = (1..=MAX_NODES).filter_map(|node| {
         let total = Identity::read(&node_dir(node)).ok()??.shared.total_nodes;
         let rank = match node {
             // The only peer is node 1 itself.

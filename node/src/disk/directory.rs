@@ -101,8 +101,8 @@ impl Directory {
     }
 
     /// See [`Retention::surplus`].
-    fn prune_retained(&self, room: u64, used: u64) {
-        for path in self.retention.surplus(room, used) {
+    fn prune_retained(&self, headroom: u64, used: u64) {
+        for path in self.retention.surplus(headroom, used) {
             self.sweeper.give(Job::Remove(path));
         }
     }
@@ -218,14 +218,14 @@ impl Disk for Directory {
     }
 
     fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>> {
-        self.read_piece(file, 0, usize::MAX).map(|(whole, _)| whole)
+        self.read_chunk(file, 0, usize::MAX).map(|(whole, _)| whole)
     }
 
-    fn read_piece(
+    fn read_chunk(
         &mut self,
         file: FileId,
         from: u64,
-        most: usize,
+        max: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
         let opened = File::open(self.path.join(file_name(file)))?;
         if from == 0 {
@@ -237,37 +237,37 @@ impl Disk for Directory {
             }
             system::drop_cache(&opened)?;
         }
-        read_piece(&opened, file, from, most)
+        read_chunk(&opened, file, from, max)
     }
 
-    fn read_at(&mut self, file: FileId, offset: u64, most: usize) -> io::Result<Vec<u8>> {
+    fn read_at(&mut self, file: FileId, offset: u64, max: usize) -> io::Result<Vec<u8>> {
         let opened = File::open(self.path.join(file_name(file)))?;
-        Ok(read_piece(&opened, file, offset, most)?.0.bytes.into_owned())
+        Ok(read_chunk(&opened, file, offset, max)?.0.bytes.into_owned())
     }
 
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.write_pieces(file, offset, &mut [IoSlice::new(bytes)])
+        self.write_chunks(file, offset, &mut [IoSlice::new(bytes)])
     }
 
-    fn write_pieces(
+    fn write_chunks(
         &mut self,
         file: FileId,
         mut offset: u64,
-        mut pieces: &mut [IoSlice<'_>],
+        mut chunks: &mut [IoSlice<'_>],
     ) -> io::Result<()> {
         let from = self.dirty.entry(file).or_insert(offset);
         *from = offset.min(*from);
         let open = Arc::clone(self.file(file)?);
-        IoSlice::advance_slices(&mut pieces, 0);
+        IoSlice::advance_slices(&mut chunks, 0);
         let start = offset;
-        let head = Head::of(pieces.first().map_or(&[], |piece| piece));
+        let head = Head::of(chunks.first().map_or(&[], |chunk| chunk));
         if let Some(guard) = self.guard.as_ref().filter(|_| start == 0) {
             guard.files.note_content(file, 0);
         }
-        while !pieces.is_empty() {
-            let write = || retry_on_intr(|| pwritev(&open, pieces, offset));
+        while !chunks.is_empty() {
+            let write = || retry_on_intr(|| pwritev(&open, chunks, offset));
             let count = match write() {
-                // The engine counts on the room of the files that it has removed.
+                // The engine counts on the headroom of the files that it has removed.
                 Err(Errno::NOSPC | Errno::DQUOT) => {
                     self.prune_retained(0, 0);
                     self.sweeper.finish();
@@ -279,7 +279,7 @@ impl Disk for Directory {
             if count == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
-            IoSlice::advance_slices(&mut pieces, count);
+            IoSlice::advance_slices(&mut chunks, count);
             offset += count as u64;
         }
         if let Some(guard) = &self.guard {
@@ -343,18 +343,18 @@ impl Disk for Directory {
         self.synced.read(self.had_log).ok()?
     }
 
-    fn room(&mut self) -> io::Result<u64> {
+    fn headroom(&mut self) -> io::Result<u64> {
         let existing = self.path.parent().filter(|_| self.lacks_folder).unwrap_or(&self.path);
-        let free = crate::usage::volume(existing).map_or(u64::MAX, |volume| volume.free);
+        let free = system::usage::volume(existing).map_or(u64::MAX, |volume| volume.free);
         let mut used: u64 = self.list()?.iter().map(|(_, size)| size).sum();
         for other in self.other_engines()? {
             // That engine may remove a file meanwhile.
             let files = fs::read_dir(other)?.filter_map(|file| file.ok()?.metadata().ok());
             used += files.map(|file| file.len()).sum::<u64>();
         }
-        let room = free.saturating_add(used + self.retention.bytes());
-        self.prune_retained(room, used);
-        Ok(room)
+        let headroom = free.saturating_add(used + self.retention.bytes());
+        self.prune_retained(headroom, used);
+        Ok(headroom)
     }
 
     fn sync_all(&mut self) -> io::Result<()> {
@@ -394,7 +394,7 @@ impl Disk for Directory {
         let Some(path) = self.forget(file)? else { return Ok(()) };
         if self.retention.keep(&self.path, file) {
             // Measuring also drops the retained files that no longer fit.
-            _ = self.room();
+            _ = self.headroom();
             return Ok(());
         }
         if let FileId::Segment(_) = file {
@@ -420,16 +420,16 @@ fn remove_file(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Reads a piece of an open file, as far as the disk can. Returns whether the file ends with it.
-pub(super) fn read_piece(
+/// Reads a chunk of an open file, as far as the disk can. Returns whether the file ends with it.
+pub(super) fn read_chunk(
     opened: &File,
     file: FileId,
     from: u64,
-    most: usize,
+    max: usize,
 ) -> io::Result<(FileContent<'static>, bool)> {
     let rest = opened.metadata()?.len().saturating_sub(from) as usize;
-    let mut bytes = vec![0; rest.min(most)];
-    let is_last = rest <= most;
+    let mut bytes = vec![0; rest.min(max)];
+    let is_last = rest <= max;
     if let Err(error) = opened.read_exact_at(&mut bytes, from) {
         let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at))?;
         let until = read.unreadable.map(|end| from + end);
@@ -508,7 +508,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_written_in_order_and_removed_files_go() {
+    fn chunks_are_written_in_order_and_removed_files_go() {
         let path = std::env::temp_dir().join(format!("driftless-sweep-{}", std::process::id()));
         let mut directory = Directory::open(&path).unwrap();
         let partition = driftless_core::PartitionId(1);
@@ -518,10 +518,10 @@ mod tests {
         directory.write(snapshot, LARGE_FILE, b"old").unwrap();
         directory.remove_soon(FileId::Segment(1)).unwrap();
         directory.remove_soon(snapshot).unwrap();
-        // More pieces than one system call takes.
+        // More chunks than one system call takes.
         let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(6_000).collect();
-        let mut pieces: Vec<_> = bytes.chunks(2).map(IoSlice::new).collect();
-        directory.write_pieces(snapshot, 0, &mut pieces).unwrap();
+        let mut chunks: Vec<_> = bytes.chunks(2).map(IoSlice::new).collect();
+        directory.write_chunks(snapshot, 0, &mut chunks).unwrap();
         drop(directory);
         let files =
             fs::read_dir(&path).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap());
@@ -531,12 +531,12 @@ mod tests {
     }
 
     #[test]
-    fn the_room_is_at_most_the_size_of_the_volume() {
+    fn the_headroom_is_at_most_the_size_of_the_volume() {
         let path = std::env::temp_dir().join(format!("driftless-room-{}", std::process::id()));
-        let room = Directory::open(&path).unwrap().room().unwrap();
+        let headroom = Directory::open(&path).unwrap().headroom().unwrap();
         let volume = system::volume(&path).unwrap();
         fs::remove_dir_all(&path).unwrap();
-        assert!((1..=volume.size).contains(&room), "{room} bytes");
+        assert!((1..=volume.size).contains(&headroom), "{headroom} bytes");
     }
 
     #[cfg(target_os = "linux")]

@@ -76,31 +76,31 @@ pub trait Disk: Send {
     fn list(&mut self) -> io::Result<Vec<(FileId, u64)>>;
     /// Reads a file from the disk, not from a cache: cached bytes may never become durable.
     fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>>;
-    /// Like [`Disk::read`], for the next piece of a file: at most `most` bytes from `from` on.
+    /// Like [`Disk::read`], for the next chunk of a file: at most `max` bytes from `from` on.
     /// Returns whether the file ends with it. A disk in memory may return the whole file at once.
-    fn read_piece(
+    fn read_chunk(
         &mut self,
         file: FileId,
         _from: u64,
-        _most: usize,
+        _max: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
         Ok((self.read(file)?, true))
     }
-    /// Reads at most `most` bytes of a file that is in use, perhaps from a cache.
-    fn read_at(&mut self, file: FileId, offset: u64, most: usize) -> io::Result<Vec<u8>> {
+    /// Reads at most `max` bytes of a file that is in use, perhaps from a cache.
+    fn read_at(&mut self, file: FileId, offset: u64, max: usize) -> io::Result<Vec<u8>> {
         let whole = self.read(file)?;
-        Ok(whole.bytes.iter().skip(offset as usize).take(most).copied().collect())
+        Ok(whole.bytes.iter().skip(offset as usize).take(max).copied().collect())
     }
     /// Writes at an offset. The first write creates the file.
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// The same for bytes in several pieces.
-    fn write_pieces(
+    /// The same for bytes in several chunks.
+    fn write_chunks(
         &mut self,
         file: FileId,
         offset: u64,
-        pieces: &mut [IoSlice<'_>],
+        chunks: &mut [IoSlice<'_>],
     ) -> io::Result<()> {
-        let bytes: Vec<&[u8]> = pieces.iter().map(|piece| &**piece).collect();
+        let bytes: Vec<&[u8]> = chunks.iter().map(|chunk| &**chunk).collect();
         self.write(file, offset, &bytes.concat())
     }
     /// Begins to move written bytes to the disk, so that a later sync is short. This is only a
@@ -164,7 +164,7 @@ pub trait Disk: Send {
         Ok(())
     }
     /// Bytes that the files of all engines together may take.
-    fn room(&mut self) -> io::Result<u64> {
+    fn headroom(&mut self) -> io::Result<u64> {
         Ok(u64::MAX)
     }
     /// Delay before the next batch, for a simulated disk.

@@ -18,9 +18,9 @@ use super::drafts::{draft_of, finish_drafts, remove_folder, sync};
 use super::errors::with_advice;
 use super::inventory::Fate;
 use super::{Directory, Disk as _, Ledger, create_directory, engine_folder};
-use crate::clock;
 use crate::error::NodeError;
 use crate::system;
+use crate::system::clock;
 
 /// The new data directory. Its `node.toml` is written last.
 pub(super) const RESCUED: &str = "rescued";

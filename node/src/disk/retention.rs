@@ -23,7 +23,7 @@ use super::live::{names_in, unix_ms};
 use super::log_folder::{LogFolder, RETAINED};
 use super::names::file_name;
 use super::private::create_directory;
-use crate::clock;
+use crate::system::clock;
 pub(super) use ledger::LEDGER;
 pub(crate) use ledger::Ledger;
 pub(super) use pins::PINS;
@@ -142,15 +142,15 @@ impl Retention {
     }
 
     /// Gives up the files that are too old or do not fit, for the caller to delete. The node's
-    /// files may take `room` bytes of the volume, and those in use take `used`.
-    pub(super) fn surplus(&self, room: u64, used: u64) -> Vec<PathBuf> {
-        let most = room.min(self.policy.limit).saturating_sub(used) / 2;
+    /// files may take `headroom` bytes of the volume, and those in use take `used`.
+    pub(super) fn surplus(&self, headroom: u64, used: u64) -> Vec<PathBuf> {
+        let max = headroom.min(self.policy.limit).saturating_sub(used) / 2;
         let now = clock::wall();
         let Files { by_deadline, bytes, measured } = &mut *lock(&self.files);
         let mut surplus = Vec::new();
         while let Some(first) = by_deadline.first_entry() {
             let is_early = now < first.key().0;
-            if is_early && *bytes <= most {
+            if is_early && *bytes <= max {
                 break;
             }
             let ((_, path), retained) = first.remove_entry();
@@ -235,7 +235,7 @@ impl Retention {
 
     fn note_loss(&self, &Retained { file, removed_at, pinned_until, .. }: &Retained) {
         // The copies of the ring and of the users hold no keys.
-        if !matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MOST) {
+        if !matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MAX) {
             self.ledger.note_gap(removed_at);
             if let Some(WallTime(until)) = pinned_until {
                 let flushed = until.saturating_sub(self.after_flush().as_millis() as u64);

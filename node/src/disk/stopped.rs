@@ -13,7 +13,7 @@ use driftless_core::{EngineId, FileContent, FileId, NodeId};
 use serde::Deserialize;
 
 use super::claim::{Claim, IDENTITY, Identity, LOCK};
-use super::directory::read_piece;
+use super::directory::read_chunk;
 use super::live::names_in;
 use super::log_folder::LogFolder;
 use super::names::{file_name, parse_name};
@@ -160,12 +160,12 @@ impl Stopped {
         file_name(file).replace(".snap", self.snapshot_suffix())
     }
 
-    /// See [`super::Disk::read_piece`].
-    pub(crate) fn read_piece(
+    /// See [`super::Disk::read_chunk`].
+    pub(crate) fn read_chunk(
         &self,
         (log, file): (LogFolder, FileId),
         from: u64,
-        most: usize,
+        max: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
         let [folder, retained] = log.paths(&self.path);
         let name = self.file_name(file);
@@ -175,7 +175,7 @@ impl Stopped {
             }
             opened => opened,
         };
-        read_piece(&opened?, file, from, most)
+        read_chunk(&opened?, file, from, max)
     }
 
     fn snapshot_suffix(&self) -> &'static str {

@@ -37,7 +37,7 @@ const SPARE: usize = 4;
 /// A larger buffer is freed after use, however much memory there is.
 const KEEP_BYTES: usize = 8 << 20;
 /// How often the worker looks at the volume and the files, which other programs may change.
-const ROOM_EVERY: Duration = Duration::from_millis(500);
+const HEADROOM_EVERY: Duration = Duration::from_millis(500);
 
 /// How often a write is tried on a full volume, and the time between two tries.
 const TRIES_IF_FULL: u32 = 40;
@@ -57,8 +57,8 @@ pub(crate) struct DiskQueue {
     reports_unsynced: AtomicBool,
     /// The last level that the disk was raised to.
     level: AtomicU8,
-    /// See [`DiskQueue::room`].
-    room: AtomicU64,
+    /// See [`DiskQueue::headroom`].
+    headroom: AtomicU64,
     /// The queue of snapshot files, if they have one of their own.
     snapshots: Option<Arc<Self>>,
     /// A handle for the thread of a [`FileReader`](super::FileReader), until that starts.
@@ -132,7 +132,7 @@ impl DiskQueue {
     }
 
     fn in_order(mut disk: Box<dyn Disk>, spare_bytes: usize) -> Self {
-        let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
+        let headroom = AtomicU64::new(disk.headroom().unwrap_or(u64::MAX));
         let guard = disk.guard();
         let disk = Mutex::new(disk);
         let snapshots = None;
@@ -147,7 +147,7 @@ impl DiskQueue {
             idle: Condvar::default(),
             reports_unsynced: AtomicBool::default(),
             level: AtomicU8::default(),
-            room,
+            headroom,
             snapshots,
             reading: Mutex::new(None),
             has_sibling: false,
@@ -162,9 +162,9 @@ impl DiskQueue {
         self.guard.as_ref()
     }
 
-    /// [`Disk::room`], as the worker has last seen it.
-    pub(crate) fn room(&self) -> u64 {
-        self.snapshots.as_deref().unwrap_or(self).room.load(Ordering::Relaxed)
+    /// [`Disk::headroom`], as the worker has last seen it.
+    pub(crate) fn headroom(&self) -> u64 {
+        self.snapshots.as_deref().unwrap_or(self).headroom.load(Ordering::Relaxed)
     }
 
     /// Prepares the disk for requests with data of a level. If the level is new, the calling thread
@@ -241,11 +241,11 @@ impl DiskQueue {
     }
 
     /// Blocks for at most this long, while the worker syncs a log whose writes wait for that.
-    pub(crate) fn await_sync(&self, most: Duration) {
+    pub(crate) fn await_sync(&self, max: Duration) {
         if self.syncs_for_writes() {
             let mut state = self.lock();
             state.is_awaited = state.is_busy();
-            let waited = self.idle.wait_timeout_while(state, most, |state| state.is_busy());
+            let waited = self.idle.wait_timeout_while(state, max, |state| state.is_busy());
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             state.is_awaited = false;
         }
@@ -271,11 +271,11 @@ impl DiskQueue {
     }
 
     /// On a full volume, waits a while for removals that the other worker has not come to yet.
-    fn write(&self, file: FileId, range: Range<u64>, pieces: &[IoSlice<'_>]) -> io::Result<()> {
+    fn write(&self, file: FileId, range: Range<u64>, chunks: &[IoSlice<'_>]) -> io::Result<()> {
         let mut tries = if self.has_sibling { TRIES_IF_FULL } else { 1 };
         loop {
             let mut disk = self.disk()?;
-            match disk.write_pieces(file, range.start, &mut pieces.to_vec()) {
+            match disk.write_chunks(file, range.start, &mut chunks.to_vec()) {
                 Err(error) if tries > 1 && matches!(error.kind(), StorageFull | QuotaExceeded) => {
                     tries -= 1;
                 }
@@ -299,7 +299,7 @@ impl DiskQueue {
             job()?;
         } else {
             let mut disk = self.disk()?;
-            self.log_end.pad(file, |offset, zeros| disk.write_pieces(file, offset, zeros));
+            self.log_end.pad(file, |offset, zeros| disk.write_chunks(file, offset, zeros));
             disk.sync(file)?;
         }
         let took = begun.elapsed();
@@ -333,14 +333,14 @@ impl DiskQueue {
             match op {
                 DiskOp::Write { file, offset, .. } => {
                     // One system call is enough for contiguous writes.
-                    let mut pieces = vec![IoSlice::new(bytes)];
+                    let mut chunks = vec![IoSlice::new(bytes)];
                     let mut end = offset + bytes.len() as u64;
                     while let Some((_, bytes)) = steps.next_if(|(op, _)| writes_at(op, *file, end))
                     {
-                        pieces.push(IoSlice::new(bytes));
+                        chunks.push(IoSlice::new(bytes));
                         end += bytes.len() as u64;
                     }
-                    self.write(*file, *offset..end, &pieces)?;
+                    self.write(*file, *offset..end, &chunks)?;
                 }
                 DiskOp::Sync { file, token } => {
                     self.sync(*file)?;
@@ -374,13 +374,13 @@ impl DiskQueue {
     /// Runs the worker until it has to stop, and reports finished requests. An error is final:
     /// after a failed sync the state of the disk is unknown, so there is no retry.
     pub(crate) async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
-        let mut look = pin!(tokio::time::sleep(ROOM_EVERY));
+        let mut look = pin!(tokio::time::sleep(HEADROOM_EVERY));
         loop {
             if look.deadline() <= tokio::time::Instant::now() {
                 if self.snapshots.is_none() {
                     self.look_around()?;
                 }
-                look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
+                look.as_mut().reset(tokio::time::Instant::now() + HEADROOM_EVERY);
             }
             let (work, stopping) = self.take()?;
             self.store_end()?;
@@ -415,12 +415,12 @@ impl DiskQueue {
         Ok(())
     }
 
-    /// Checks the files, and measures the room.
+    /// Checks the files, and measures the headroom.
     fn look_around(&self) -> io::Result<()> {
         self.guard.as_ref().map_or(Ok(()), Guard::check)?;
         // The last figure stays if there is no new one. A broken disk shows in its writes.
-        if let Ok(room) = self.disk()?.room() {
-            self.room.store(room, Ordering::Relaxed);
+        if let Ok(headroom) = self.disk()?.headroom() {
+            self.headroom.store(headroom, Ordering::Relaxed);
         }
         Ok(())
     }

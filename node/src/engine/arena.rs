@@ -25,7 +25,7 @@ impl Arena {
     }
 
     /// Whether two more reads of `count` bytes fit.
-    pub(super) fn has_room(&self, count: usize) -> bool {
+    pub(super) fn has_headroom(&self, count: usize) -> bool {
         self.used + self.elsewhere + 2 * count <= self.bytes.len()
     }
 
@@ -40,7 +40,7 @@ impl Arena {
     }
 
     /// Space for `count` bytes behind those in use.
-    pub(super) fn room(&mut self, count: usize) -> &mut [u8] {
+    pub(super) fn headroom(&mut self, count: usize) -> &mut [u8] {
         &mut self.bytes[self.used..self.used + count]
     }
 

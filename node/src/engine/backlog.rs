@@ -1,11 +1,11 @@
-//! Decides how much a node buffers for a client that does not keep up with its answers.
+//! Decides how much a node buffers for a client that does not keep up with its replies.
 //!
-//! Many libraries send a whole pipeline before they read an answer. If the node stopped reading
+//! Many libraries send a whole pipeline before they read a reply. If the node stopped reading
 //! from such a client, both would wait for ever. If it ran all commands, a few short ones could
-//! fill its memory with answers. So the node goes on reading, but it runs commands only while the
-//! unread answers are no larger than the commands behind them.
+//! fill its memory with replies. So the node goes on reading, but it runs commands only while the
+//! unread replies are no larger than the commands behind them.
 //!
-//! **Invariant: beyond a few megabytes and one answer, a client must send a byte for every two
+//! **Invariant: beyond a few megabytes and one reply, a client must send a byte for every two
 //! that the node buffers.**
 
 use driftless_core::{Instant, Span, Standing};
@@ -17,7 +17,7 @@ const FREE_BYTES: usize = 1 << 20;
 /// A subscriber with more unread bytes than this is disconnected when the next message comes.
 const SUBSCRIBER_BYTES: usize = 32 << 20;
 /// Time in which a client must read a byte, if the node can do nothing else for it.
-const PATIENCE: Span = Span::millis(20_000);
+const TIMEOUT: Span = Span::millis(20_000);
 
 /// The bytes that wait for one client.
 #[derive(Clone, Copy, Debug)]
@@ -48,18 +48,18 @@ impl Backlog {
         Self { unread, ahead, sent_since: connection.received_behind(), standing, limit }
     }
 
-    /// Whether the commands of the client wait until it has read more answers.
+    /// Whether the commands of the client wait until it has read more replies.
     pub(super) fn holds_commands(self) -> bool {
         let earned = if self.standing == Standing::Stranger { 0 } else { self.sent_since };
         self.unread > FREE_BYTES + earned.min(self.limit.saturating_sub(FREE_BYTES) / 2)
     }
 
     /// Whether there is room for more commands that cannot run yet.
-    pub(super) fn has_room(self) -> bool {
+    pub(super) fn has_headroom(self) -> bool {
         self.standing != Standing::Stranger && self.unread + self.ahead < self.limit
     }
 
-    /// Whether another answer or message would be one too many.
+    /// Whether another reply or message would be one too many.
     pub(super) fn overflows_with_messages(self) -> bool {
         self.standing == Standing::Subscriber && self.unread > SUBSCRIBER_BYTES
     }
@@ -71,7 +71,7 @@ impl Stall {
     pub(super) fn is_hopeless(&mut self, drained: u64, now: Instant) -> bool {
         let progress = self.progress.filter(|(_, before)| *before == drained);
         let (since, _) = *self.progress.insert(progress.unwrap_or((now, drained)));
-        now.since(since) >= PATIENCE
+        now.since(since) >= TIMEOUT
     }
 }
 
@@ -82,9 +82,9 @@ mod tests {
     const MB: usize = 1 << 20;
 
     #[test]
-    fn a_client_earns_room_for_answers_with_the_commands_that_it_sends() {
+    fn a_client_earns_room_for_replies_with_the_commands_that_it_sends() {
         use Standing::{Ordinary, Stranger};
-        for (standing, unread, ahead, sent_since, holds, has_room) in [
+        for (standing, unread, ahead, sent_since, holds, has_headroom) in [
             (Ordinary, 1, 0, 0, false, true),
             (Ordinary, 2, 0, 0, true, true),
             (Ordinary, 31, 0, 30, false, true),
@@ -98,13 +98,13 @@ mod tests {
             let ahead = ahead * MB;
             let sent_since = sent_since * MB;
             let backlog = Backlog { unread, ahead, sent_since, standing, limit: 256 * MB };
-            let decided = (backlog.holds_commands(), backlog.has_room());
-            assert_eq!(decided, (holds, has_room), "{backlog:?}");
+            let decided = (backlog.holds_commands(), backlog.has_headroom());
+            assert_eq!(decided, (holds, has_headroom), "{backlog:?}");
         }
     }
 
     #[test]
-    fn any_byte_that_a_client_reads_renews_the_patience() {
+    fn any_byte_that_a_client_reads_renews_the_timeout() {
         let mut stall = Stall::default();
         let at = |seconds: u64| Instant(0).plus(Span::millis(1_000 * seconds));
         for (seconds, drained, hopeless) in

@@ -8,9 +8,9 @@ use std::sync::Arc;
 /// The chunks that one system call sends, at most.
 const SLICES_MAX: usize = 128;
 
-/// Bytes in chunks of at most `MOST` bytes, except those that were added whole or are shared.
+/// Bytes in chunks of at most `MAX` bytes, except those that were added whole or are shared.
 #[derive(Debug, Default)]
-pub(super) struct ByteQueue<const MOST: usize> {
+pub(super) struct ByteQueue<const MAX: usize> {
     queue: VecDeque<Chunk>,
     len: usize,
     /// The part of `len` that is shared.
@@ -24,7 +24,7 @@ pub(super) enum Chunk {
     Shared(Arc<Vec<u8>>),
 }
 
-impl<const MOST: usize> ByteQueue<MOST> {
+impl<const MAX: usize> ByteQueue<MAX> {
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -42,11 +42,11 @@ impl<const MOST: usize> ByteQueue<MOST> {
     pub(super) fn push(&mut self, bytes: &[u8]) {
         self.len += bytes.len();
         match self.queue.back_mut() {
-            Some(Chunk::Own(last)) if last.len() + bytes.len() <= MOST => {
+            Some(Chunk::Own(last)) if last.len() + bytes.len() <= MAX => {
                 last.reserve_exact((last.len() + bytes.len()).next_power_of_two() - last.len());
                 last.extend_from_slice(bytes);
             }
-            _ => self.queue.extend(bytes.chunks(MOST).map(|chunk| Chunk::Own(chunk.to_vec()))),
+            _ => self.queue.extend(bytes.chunks(MAX).map(|chunk| Chunk::Own(chunk.to_vec()))),
         }
     }
 
@@ -65,26 +65,26 @@ impl<const MOST: usize> ByteQueue<MOST> {
         }
         for chunk in other.queue {
             match chunk {
-                Chunk::Own(bytes) if bytes.len() < MOST / 16 => self.push(&bytes),
+                Chunk::Own(bytes) if bytes.len() < MAX / 16 => self.push(&bytes),
                 chunk => self.push_whole(chunk),
             }
         }
     }
 
-    /// At most `most` bytes behind the first `sent` ones, for one system call.
-    pub(super) fn slices(&self, mut sent: usize, mut most: usize) -> Vec<IoSlice<'_>> {
+    /// At most `max` bytes behind the first `sent` ones, for one system call.
+    pub(super) fn slices(&self, mut sent: usize, mut max: usize) -> Vec<IoSlice<'_>> {
         let slices = self.queue.iter().take(SLICES_MAX).map_while(|chunk| {
             let unsent = &chunk[std::mem::take(&mut sent)..];
-            let slice = (most > 0).then(|| &unsent[..unsent.len().min(most)])?;
-            most -= slice.len();
+            let slice = (max > 0).then(|| &unsent[..unsent.len().min(max)])?;
+            max -= slice.len();
             Some(IoSlice::new(slice))
         });
         slices.collect()
     }
 
-    /// Takes the first chunk, if it has at most `most` bytes.
-    pub(super) fn pop_within(&mut self, most: usize) -> Option<Chunk> {
-        let chunk = self.queue.pop_front_if(|chunk| chunk.len() <= most)?;
+    /// Takes the first chunk, if it has at most `max` bytes.
+    pub(super) fn pop_within(&mut self, max: usize) -> Option<Chunk> {
+        let chunk = self.queue.pop_front_if(|chunk| chunk.len() <= max)?;
         self.len -= chunk.len();
         self.shared -= if chunk.is_shared() { chunk.len() } else { 0 };
         if self.is_empty() {

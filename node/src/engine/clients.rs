@@ -1,4 +1,4 @@
-//! The clients of one engine: reads their commands and sends their answers.
+//! The clients of one engine: reads their commands and sends their replies.
 
 mod disconnects;
 mod ends;
@@ -36,13 +36,13 @@ use replay::Replay;
 
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
 const PARTIAL_BYTES: usize = 64 << 10;
-/// A client whose commands have this many bytes is read in larger pieces.
+/// A client whose commands have this many bytes is read in larger chunks.
 const LARGE_COMMAND: usize = 1 << 10;
 /// Time between two searches for clients that have stalled.
 const STALLS_EVERY: Span = Span::millis(1_000);
 
 /// After this many bytes of commands, the other clients wait for the next turn.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// The clients of one engine.
 #[derive(Debug)]
@@ -116,7 +116,7 @@ struct Client {
     stall: Stall,
     /// Its buffers, as the engine knows them; `None` while it is in [`Clients::resized`].
     reported: Option<Buffered>,
-    /// It disconnects after its last answer.
+    /// It disconnects after its last reply.
     closing: bool,
     /// Bytes that must be there before its next command is parsed again.
     needs: usize,
@@ -160,7 +160,7 @@ impl Client {
         }
     }
 
-    /// Whether its commands wait until it has read more answers.
+    /// Whether its commands wait until it has read more replies.
     fn is_behind(&self, limits: ClientLimits) -> bool {
         self.connection.as_ref().is_some_and(|connection| {
             Backlog::of(connection, self.standing, limits.output_bytes).holds_commands()
@@ -181,7 +181,7 @@ impl Client {
     fn has_stalled(&mut self, limits: ClientLimits, now: Instant) -> bool {
         let Some(connection) = &self.connection else { return false };
         let backlog = Backlog::of(connection, self.standing, limits.output_bytes);
-        if self.closing || (backlog.holds_commands() && !backlog.has_room()) {
+        if self.closing || (backlog.holds_commands() && !backlog.has_headroom()) {
             return self.stall.is_hopeless(connection.buffered().drained, now);
         }
         self.stall = Stall::default();
@@ -261,7 +261,7 @@ impl Clients {
         waker.notify();
     }
 
-    /// Sends waiting answers to a client and reads its commands. Returns whether to call this again
+    /// Sends waiting replies to a client and reads its commands. Returns whether to call this again
     /// without waiting for readiness.
     pub(super) fn gather(&mut self, id: u32, arena: &mut Arena) -> bool {
         let more = self.exchange(id, arena);
@@ -285,7 +285,7 @@ impl Clients {
                 self.hang_up(id, State::Unwritable);
                 return false;
             }
-            // Other clients may wait for the room of these replies.
+            // Other clients may wait for the headroom of these replies.
             self.resume |= connection.unsent_len() == 0;
         }
         if client.closing {
@@ -302,18 +302,20 @@ impl Clients {
         let has_enough =
             is_behind || (client.halted && !(1..client.input.halted_bytes()).contains(&kept));
         // Only further reads show whether a client that waits has hung up.
-        let reads_ahead = (is_behind || client.standing == Standing::Waiting) && backlog.has_room();
+        let reads_ahead =
+            (is_behind || client.standing == Standing::Waiting) && backlog.has_headroom();
         if client.ended || (has_enough && !reads_ahead) {
             return false;
         }
-        if !arena.has_room(READ_BYTES) {
+        if !arena.has_headroom(READ_BYTES) {
             return true;
         }
         let read = if has_enough {
-            client.input.room_ahead(connection).map(|()| connection.read_ahead(arena))
+            client.input.headroom_ahead(connection).map(|()| connection.read_ahead(arena))
         } else {
-            let room = client.input.room(connection, client.needs, self.limits.command_bytes);
-            room.map(|most| connection.read(arena, most))
+            let headroom =
+                client.input.headroom(connection, client.needs, self.limits.command_bytes);
+            headroom.map(|max| connection.read(arena, max))
         };
         let Some(Reading { outcome: arrived, may_have_more: more }) = read else { return false };
         match arrived {
@@ -446,7 +448,7 @@ impl Clients {
     fn feed(&mut self, turn: &mut RecordedTurn<'_>, id: u32, arena: &Arena, source: Source) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
         let Some(connection) = &mut client.connection else { return };
-        let most = self.limits.command_bytes;
+        let max = self.limits.command_bytes;
         let client_id = ClientId(id);
         // A client may have been read twice in this turn, and halted after the first time.
         let source = match source {
@@ -463,27 +465,27 @@ impl Clients {
             return self.feed_greetings(turn, id);
         }
         let halt = match source {
-            Source::Arena(start, end) if self.taken >= MOST_BYTES => {
+            Source::Arena(start, end) if self.taken >= MAX_BYTES => {
                 connection.unused.extend_from_slice(&arena.bytes()[start..end]);
                 Halt::Enough
             }
             Source::Arena(start, end) => {
                 let bytes = &arena.bytes()[start..end];
-                let (used, halt) = request_all(turn, client_id, bytes, &mut self.args, most);
+                let (used, halt) = request_all(turn, client_id, bytes, &mut self.args, max);
                 self.taken += used;
                 connection.unused.extend_from_slice(&bytes[used..]);
                 halt
             }
             Source::Unused if connection.unused.len() < client.needs => return,
-            Source::Unused if self.taken >= MOST_BYTES => Halt::Enough,
+            Source::Unused if self.taken >= MAX_BYTES => Halt::Enough,
             Source::Unused => {
                 let mut partial = client.partial.take();
                 let resumed = partial.is_some();
                 let args = partial.as_deref_mut().unwrap_or(&mut self.args);
                 let (used, halt) = if resumed {
-                    resume(turn, client_id, &connection.unused, args, most)
+                    resume(turn, client_id, &connection.unused, args, max)
                 } else {
-                    request_all(turn, client_id, &connection.unused, args, most)
+                    request_all(turn, client_id, &connection.unused, args, max)
                 };
                 if let (Halt::Incomplete(_), true) =
                     (&halt, connection.unused.len() - used > PARTIAL_BYTES)

@@ -109,12 +109,12 @@ mod tests {
             let packed = deflater.pack(frames);
             let mut arrived = Vec::new();
             let packed = &packed[if turn == 0 { END_OF_FRAMES.len() } else { 0 }..];
-            for piece in packed.chunks(1 + turn * turn * turn) {
+            for chunk in packed.chunks(1 + turn * turn * turn) {
                 let take = |bytes: &[u8]| {
                     arrived.extend_from_slice(bytes);
                     bytes.len()
                 };
-                inflater.unpack(piece, take).unwrap();
+                inflater.unpack(chunk, take).unwrap();
             }
             assert!(arrived == frames, "turn {turn}: {} of {} bytes", arrived.len(), frames.len());
         }

@@ -281,8 +281,8 @@ impl Connection {
         }
     }
 
-    /// Reads once, about `most` bytes at most: into `arena`, or behind the unused bytes.
-    pub(super) fn read(&mut self, arena: &mut Arena, most: usize) -> Reading {
+    /// Reads once, about `max` bytes at most: into `arena`, or behind the unused bytes.
+    pub(super) fn read(&mut self, arena: &mut Arena, max: usize) -> Reading {
         if let Some(chunk) = self.ahead.pop_within(usize::MAX) {
             self.stored += chunk.len() as u64;
             self.unused.reserve_exact(chunk.len());
@@ -294,10 +294,10 @@ impl Connection {
             return Reading::last(ReadOutcome::Ended);
         }
         if let Transport::Relayed(relay) = &mut self.transport {
-            relay.expect(if most == usize::MAX { 0 } else { most });
+            relay.expect(if max == usize::MAX { 0 } else { max });
         }
         let before = arena.len() + self.unused.len();
-        let read = self.read_stream(arena, most);
+        let read = self.read_stream(arena, max);
         if !self.outgoing.is_empty() {
             self.received_behind += arena.len() + self.unused.len() - before;
         }
@@ -314,13 +314,13 @@ impl Connection {
         if self.state == State::Unreadable {
             return Reading::last(ReadOutcome::Ended);
         }
-        let room = arena.room(READ_BYTES);
-        match self.transport.poll_read(&mut Context::from_waker(&self.waker), room) {
+        let headroom = arena.headroom(READ_BYTES);
+        match self.transport.poll_read(&mut Context::from_waker(&self.waker), headroom) {
             Poll::Pending => Reading::last(ReadOutcome::Nothing),
             Poll::Ready(Ok(0)) => Reading::last(ReadOutcome::Ended),
             Poll::Ready(Err(_)) => Reading::last(ReadOutcome::Lost),
             Poll::Ready(Ok(count)) => {
-                self.ahead.push(&room[..count]);
+                self.ahead.push(&headroom[..count]);
                 self.stored += count as u64;
                 arena.read_elsewhere(count);
                 self.received_behind += if self.outgoing.is_empty() { 0 } else { count };
@@ -329,23 +329,23 @@ impl Connection {
         }
     }
 
-    fn read_stream(&mut self, arena: &mut Arena, most: usize) -> Reading {
+    fn read_stream(&mut self, arena: &mut Arena, max: usize) -> Reading {
         let mut context = Context::from_waker(&self.waker);
         let carried = self.unused.len();
-        let is_large = self.has_large_commands && most == usize::MAX;
+        let is_large = self.has_large_commands && max == usize::MAX;
         if carried > if is_large { READ_BYTES / 2 } else { 0 } {
             let before = self.unused.len();
-            let read = read_behind(&mut self.transport, &mut context, &mut self.unused, most);
+            let read = read_behind(&mut self.transport, &mut context, &mut self.unused, max);
             self.stored += (self.unused.len() - before) as u64;
             arena.read_elsewhere(self.unused.len() - before);
             return read;
         }
         let start = arena.len();
-        let wanted = if is_large { LARGE_READ_BYTES } else { READ_BYTES.min(most) };
-        let (before, room) =
-            arena.room(wanted.min(arena.free() - READ_BYTES)).split_at_mut(carried);
-        let asked = room.len();
-        match self.transport.poll_read(&mut context, room) {
+        let wanted = if is_large { LARGE_READ_BYTES } else { READ_BYTES.min(max) };
+        let (before, headroom) =
+            arena.headroom(wanted.min(arena.free() - READ_BYTES)).split_at_mut(carried);
+        let asked = headroom.len();
+        match self.transport.poll_read(&mut context, headroom) {
             Poll::Pending => Reading::last(ReadOutcome::Nothing),
             Poll::Ready(Ok(0)) => Reading::last(ReadOutcome::Ended),
             Poll::Ready(Err(_)) => Reading::last(ReadOutcome::Lost),
@@ -359,7 +359,8 @@ impl Connection {
                 }
                 // The socket is empty. Another read registers the waker, usually without a system
                 // call.
-                let more = match self.transport.poll_read(&mut context, arena.room(READ_BYTES)) {
+                let more = match self.transport.poll_read(&mut context, arena.headroom(READ_BYTES))
+                {
                     Poll::Pending => false,
                     Poll::Ready(Ok(count)) => {
                         arena.advance(count);
@@ -460,11 +461,11 @@ fn read_behind(
     transport: &mut Transport,
     context: &mut Context<'_>,
     unused: &mut Vec<u8>,
-    most: usize,
+    max: usize,
 ) -> Reading {
     let start = unused.len();
-    let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES / 2).min(most);
-    if most < usize::MAX {
+    let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES / 2).min(max);
+    if max < usize::MAX {
         unused.reserve_exact(asked);
     }
     unused.resize(start + asked, 0);

@@ -42,7 +42,7 @@ impl InputClaim {
     /// The most bytes of the next read, for a command of `needs` to `largest` bytes. `None`: the
     /// connection becomes ready once there is room.
     #[inline]
-    pub(super) fn room(
+    pub(super) fn headroom(
         &mut self,
         connection: &mut Connection,
         needs: usize,
@@ -76,17 +76,17 @@ impl InputClaim {
             connection.unused.reserve_exact(size - kept);
         }
         // Bytes behind the command would outlast its claim.
-        let most = if self.claim.is_tight() { MODEST_BYTES.max(needs - kept) } else { usize::MAX };
-        Some(most.min(connection.unused.capacity() - kept))
+        let max = if self.claim.is_tight() { MODEST_BYTES.max(needs - kept) } else { usize::MAX };
+        Some(max.min(connection.unused.capacity() - kept))
     }
 
-    /// Claims the room for reading ahead once. `None`: as for [`Self::room`].
-    pub(super) fn room_ahead(&mut self, connection: &Connection) -> Option<()> {
+    /// Claims the room for reading ahead once. `None`: as for [`Self::headroom`].
+    pub(super) fn headroom_ahead(&mut self, connection: &Connection) -> Option<()> {
         self.grow(connection, connection.input_capacity() + READ_BYTES, Need::Ahead)
     }
 
     fn grow(&mut self, connection: &Connection, bytes: usize, need: Need) -> Option<()> {
-        // A door has claimed the bytes that come through its pipe.
+        // A listener has claimed the bytes that come through its pipe.
         (connection.is_local() || self.claim.poll_grow(bytes, need, connection.waker()).is_ready())
             .then_some(())
     }
@@ -97,7 +97,7 @@ impl InputClaim {
         connection.input_capacity() > MODEST_BYTES || self.claim.is_open()
     }
 
-    /// Frees the room that the next command does not need, and counts the rest.
+    /// Frees the headroom that the next command does not need, and counts the rest.
     pub(super) fn count(&mut self, connection: &mut Connection, needs: usize, is_excused: bool) {
         let needs = needs.max(connection.unused.len());
         if needs <= MODEST_BYTES || needs + UNASKED_BYTES < connection.unused.capacity() / 2 {

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use driftless_core::budget::{Heap, Holder, Report};
 use driftless_core::command::connection::Measured;
-use driftless_core::room::Capacity;
+use driftless_core::headroom::Capacity;
 use driftless_core::{Instant, Span};
 
 use super::Driver;
 use super::recover::too_large;
 use crate::error::NodeError;
-use crate::usage::{thread_time, usage};
+use crate::system::usage::{thread_time, usage};
 
 /// Greatest age of the measurements of this process.
 const MEASURE_EVERY: Span = Span::millis(1_000);
@@ -88,17 +88,18 @@ impl Driver {
         let settings = &self.runtime_settings;
         let held = self.memory.held;
         // Keys that do not count towards `maxmemory` are known all the same.
-        let data = self.engine.room().map_or(0, |room| room.used.data as usize);
-        let booked = held.with(Holder::Keys, held.by(Holder::Keys).max(data));
-        let heap = settings.capacities.bound().and_then(|it| self.heap.measure(now, it, booked));
-        let demanded = booked.by(Holder::Keys) + booked.by(Holder::Snapshots);
+        let data = self.engine.headroom().map_or(0, |headroom| headroom.used.data as usize);
+        let accounted = held.with(Holder::Keys, held.by(Holder::Keys).max(data));
+        let heap = settings.capacities.bound().and_then(|it| self.heap.measure(now, it, accounted));
+        let demanded = accounted.by(Holder::Keys) + accounted.by(Holder::Snapshots);
         self.demand.note(demanded, self.heap.is_short());
-        let books = self.engine.books();
+        let accounts = self.engine.accounts();
         heap.inspect(|heap| {
-            settings.capacities.note_heap(self.id, heap, books.is_defragmenting(), now);
+            settings.capacities.note_heap(self.id, heap, accounts.is_defragmenting(), now);
         });
-        self.clients.measure_sockets(books.budget().share(Holder::Input), now);
-        let news = heap.filter(|heap| heap.may_be_fragmented() || books.heap().may_be_fragmented());
+        self.clients.measure_sockets(accounts.budget().share(Holder::Input), now);
+        let news =
+            heap.filter(|heap| heap.may_be_fragmented() || accounts.heap().may_be_fragmented());
         (report, news.map(Box::new))
     }
 
@@ -107,7 +108,7 @@ impl Driver {
     pub(super) fn check_memory(&self) -> Result<(), NodeError> {
         let outgrown = self.demand.has_grown.then(|| self.engine.outgrown_by()).flatten();
         let Some(keys) = outgrown else { return Ok(()) };
-        let problem = too_large(keys, self.engine.books().heap().limit);
+        let problem = too_large(keys, self.engine.accounts().heap().limit);
         Err(NodeError::system("out of memory")(io::Error::new(ErrorKind::OutOfMemory, problem)))
     }
 
@@ -115,7 +116,7 @@ impl Driver {
     fn memory_report(&mut self, max_memory: u64) -> Option<Box<Report>> {
         let memory = &self.runtime_settings.memory;
         let engine = &self.engine;
-        let held = engine.books().all_held().with(Holder::Keys, engine.usage().memory as usize);
+        let held = engine.accounts().all_held().with(Holder::Keys, engine.usage().memory as usize);
         let links = self.peers.bytes() + engine.unsent_bytes() + engine.arriving_bytes();
         let held = held.with(Holder::Links, links);
         memory.note_engine(self.id, held, engine.evicted_clients());
@@ -129,7 +130,7 @@ impl Driver {
         (now >= self.capacity_due).then(|| {
             self.capacity_due = now.plus(FRESH_FOR);
             let capacities = &self.runtime_settings.capacities;
-            capacities.exchange(self.id, self.engine.usage(), self.disk.room())
+            capacities.exchange(self.id, self.engine.usage(), self.disk.headroom())
         })
     }
 }

@@ -40,7 +40,6 @@ use tokio::sync::{mpsc, oneshot};
 pub(crate) use io_threads::IoThreads;
 pub(crate) use recover::{RecoveryPlan, explain, lost_file, recover};
 
-use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, DiskQueue, FileReader, OwnWork};
 use crate::error::NodeError;
 use crate::events::PartitionChanges;
@@ -53,6 +52,7 @@ use crate::net::{self, BlockingCalls, Listener};
 use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
 use crate::status::NodeStatus;
+use crate::system::clock::Clock;
 use acceptor::Acceptor;
 use arena::Arena;
 use batching::Batching;
@@ -69,8 +69,8 @@ const RETIRE: Span = Span::millis(3_000);
 /// The same for a drained node whose clients still use it. go-redis needs seconds to find the new
 /// leaders if it asks stopped nodes first. Docker kills a process after 10 s.
 const RETIRE_DRAINED: Span = Span::millis(8_000);
-/// Longest time after that for the answers to forwarded commands.
-const LAST_ANSWERS: Span = Span::millis(500);
+/// Longest time after that for the replies to forwarded commands.
+const LAST_REPLIES: Span = Span::millis(500);
 /// Turns in a row before the engine looks at its sockets again.
 const TURNS_IN_A_ROW: u32 = 4;
 
@@ -230,7 +230,7 @@ struct Driver {
 impl Driver {
     fn new(parts: EngineParts, recorder: Recorder, threads: IoThreads) -> Self {
         let settings = &parts.runtime_settings;
-        let links = parts.engine.books().budget().share(Holder::Links);
+        let links = parts.engine.accounts().budget().share(Holder::Links);
         let peers = Peers::new(links, settings.bounds().result);
         let places = Places::new(settings.admission.clone(), parts.id);
         Self {
@@ -324,9 +324,9 @@ impl Driver {
 
     /// Lets writes gather during a sync, if the last turn calls for that.
     async fn pause(&mut self, own_work: Option<OwnWork>) {
-        let Some(most) = self.batching.take_pause() else { return };
+        let Some(max) = self.batching.take_pause() else { return };
         let Some((work, calls)) = own_work.zip(self.blocking_calls.as_ref()) else {
-            return self.disk.await_sync(most);
+            return self.disk.await_sync(max);
         };
         let inbox = self.inbox.clone();
         calls.make(move || work.carry_out(|token| inbox.push(Note::Synced(token)))).await;
@@ -363,7 +363,7 @@ impl Driver {
         let mut unread = None;
         let mut has_read_client = false;
         for token in tokens.drain(..) {
-            if unread.is_none() && !self.arena.has_room(READ_BYTES) {
+            if unread.is_none() && !self.arena.has_headroom(READ_BYTES) {
                 unread = Some(self.again.len());
             }
             has_read_client |= unread.is_none() && matches!(token, Token::Client(_));
@@ -505,14 +505,14 @@ impl Driver {
                 turn.give(&Input::Retire);
             }
         });
-        let Some(patience) = self.inputs.retire.take() else { return };
+        let Some(timeout) = self.inputs.retire.take() else { return };
         self.acceptor = None;
-        let awaited = patience > Span(0) && self.engine.has_clients_leaving();
-        self.retire_by = Some(now.mono.plus(if awaited { RETIRE_DRAINED } else { patience }));
+        let awaited = timeout > Span(0) && self.engine.has_clients_leaving();
+        self.retire_by = Some(now.mono.plus(if awaited { RETIRE_DRAINED } else { timeout }));
     }
 
     fn carry_out(&mut self) {
-        // Settings come first, so that they apply before the client reads its answer.
+        // Settings come first, so that they apply before the client reads its reply.
         for (name, value) in self.out.settings.drain(..) {
             self.runtime_settings.set(name, &value);
             self.capacity_due = Moment(0);
@@ -587,15 +587,15 @@ impl Driver {
     fn has_retired(&mut self, now: Now) -> bool {
         let Some(by) = self.retire_by else { return false };
         let is_busy = self.engine.has_clients_leaving() || self.engine.has_unsaved_loss();
-        let awaited = is_busy && now.mono.plus(LAST_ANSWERS) < by;
+        let awaited = is_busy && now.mono.plus(LAST_REPLIES) < by;
         if !self.clients.stopped && !self.engine.leads() && !awaited {
             self.clients.stopped = true;
-            self.retire_by = Some(by.min(now.mono.plus(LAST_ANSWERS)));
+            self.retire_by = Some(by.min(now.mono.plus(LAST_REPLIES)));
         }
         // Clients of other engines may wait for this one. Other nodes learn only from a refusal
         // that an eventual replica takes no more commands.
         let is_alone = || self.engines.len() == 1 && self.engine.eventual_views().next().is_none();
-        let idle = || is_alone() && !self.engine.owes_answers();
+        let idle = || is_alone() && !self.engine.owes_replies();
         by <= now.mono || (self.clients.stopped && idle())
     }
 

@@ -28,7 +28,7 @@ const KEEP_BYTES: usize = 1 << 20;
 pub(super) struct Peers {
     /// Unsent bytes of all connections at which the one with the most is closed. The protocol
     /// repeats lost messages.
-    most_unsent: usize,
+    max_unsent: usize,
     by_node: BTreeMap<u32, Peer>,
     arrived: Vec<(u32, Source)>,
     resets: Vec<NodeId>,
@@ -56,7 +56,7 @@ impl Peers {
     /// Connections whose buffers have `share` bytes.
     pub(super) fn new(share: usize, result_bytes: usize) -> Self {
         Self {
-            most_unsent: share.saturating_add(result_bytes.max(BURST_BYTES)),
+            max_unsent: share.saturating_add(result_bytes.max(BURST_BYTES)),
             by_node: BTreeMap::new(),
             arrived: Vec::new(),
             resets: Vec::new(),
@@ -115,7 +115,7 @@ impl Peers {
             self.lose(NodeId(node));
             return false;
         }
-        if !arena.has_room(READ_BYTES) {
+        if !arena.has_headroom(READ_BYTES) {
             return true;
         }
         let Reading { outcome: arrived, may_have_more: more } =
@@ -194,7 +194,7 @@ impl Peers {
         let unsent = self.by_node.iter().map(|(node, peer)| (peer.connection.unsent_len(), *node));
         let all: usize = unsent.clone().map(|(bytes, _)| bytes).sum();
         if let Some((bytes, node)) = unsent.max()
-            && (all > self.most_unsent || bytes > UNSENT_BYTES)
+            && (all > self.max_unsent || bytes > UNSENT_BYTES)
         {
             tracing::warn!(node, "closed a connection that does not keep up");
             self.lose(NodeId(node));

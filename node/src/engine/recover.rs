@@ -12,16 +12,16 @@ use driftless_core::wal::WalError;
 use driftless_core::{Engine, Event, FileContent, FileId, Outputs, PartitionId, Recovery, Span};
 use driftless_recording::{EngineStart, Entry, Recorder};
 
-use crate::clock::Clock;
 use crate::disk::{Disk, file_name, is_damage, with_advice};
-use crate::memory::{KeyRoom, LargeReplay};
+use crate::memory::{KeyHeadroom, LargeReplay};
 use crate::status::Loading;
+use crate::system::clock::Clock;
 
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
-const LEAST_SEGMENTS: u64 = 32;
+const MIN_SEGMENTS: u64 = 32;
 const SMALLEST_SEGMENT: u64 = 64 << 10;
 /// Bytes of a snapshot that are read at a time.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// Time between two lines on the progress of a long recovery.
 const TELL_EVERY: Span = Span::millis(5_000);
 
@@ -49,18 +49,18 @@ pub(crate) fn recover(
 ) -> Result<(Engine, Outputs), String> {
     let RecoveryPlan { mut config, first, me, seed, all_keys, loading, installed } = plan;
     let listing = list(disk)?;
-    let room =
-        disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
+    let headroom =
+        disk.headroom().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
     config.synced_end = disk.synced_end();
     let limits = &mut config.limits;
     let budget = config.budget;
-    limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
+    limits.volume_bytes = limits.volume_bytes.min(headroom) / u64::from(config.engines.max(1));
     // Recovery reads a segment at once.
     limits.segment_bytes =
         limits.segment_bytes.min((budget.share(Holder::Log) as u64 / 2).max(SMALLEST_SEGMENT));
     // The log shrinks by whole segments, so a small volume needs small ones.
     limits.segment_bytes =
-        (limits.volume_bytes / LEAST_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
+        (limits.volume_bytes / MIN_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
     recorder.start(|| {
         let start = EngineStart::new(clock.now(), &config, (&first, &me), seed, &listing);
         Entry::Engine(Box::new(start))
@@ -79,9 +79,9 @@ pub(crate) fn recover(
     let mut read = 0;
     let mut told_at = clock.now().mono;
     let process = budget.process().unwrap_or(usize::MAX);
-    let mut room = KeyRoom::new(process, engines, all_keys, !recorder.is_on());
+    let mut headroom = KeyHeadroom::new(process, engines, all_keys, !recorder.is_on());
     let mut note_progress = |bytes: usize, recovery: &mut Recovery| {
-        room.review(recovery);
+        headroom.review(recovery);
         read += bytes as u64;
         loading.note(id, read, about);
         let now = clock.now().mono;
@@ -101,7 +101,7 @@ pub(crate) fn recover(
         feed((file, length, is_cached), disk, &mut recovery, recorder, &mut note_progress)?;
     }
     if let Some(own) = recovery.needed_for_keys() {
-        let others = room.others();
+        let others = headroom.others();
         // The other engines are assumed to have come as far through their files.
         let all =
             own + (others as u128 * own as u128 / recovery.key_bytes().max(1) as u128) as usize;
@@ -128,7 +128,7 @@ fn list(disk: &mut dyn Disk) -> Result<Vec<(FileId, u64)>, String> {
     disk.list().map_err(|error| format!("cannot list its files: {}", with_advice(&error)))
 }
 
-/// Reads a file into the recovery: a segment at once, and a snapshot in pieces. `length`: if it is
+/// Reads a file into the recovery: a segment at once, and a snapshot in chunks. `length`: if it is
 /// listed. `is_cached`: whether this process has synced it, so that the cache has the same bytes.
 fn feed(
     (file, length, is_cached): (FileId, Option<u64>, bool),
@@ -137,18 +137,18 @@ fn feed(
     recorder: &mut Recorder,
     note_progress: &mut impl FnMut(usize, &mut Recovery),
 ) -> Result<(), String> {
-    let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
+    let max = if matches!(file, FileId::Segment(_)) { usize::MAX } else { CHUNK_BYTES };
     let mut from = 0;
     loop {
         let is_missing =
             |error: &io::Error| length.is_none() && error.kind() == io::ErrorKind::NotFound;
         let read = if is_cached {
-            let is_last = Some(from + most as u64) >= length;
-            disk.read_at(file, from, most).map(|bytes| (FileContent::from(bytes), is_last))
+            let is_last = Some(from + max as u64) >= length;
+            disk.read_at(file, from, max).map(|bytes| (FileContent::from(bytes), is_last))
         } else {
-            disk.read_piece(file, from, most)
+            disk.read_chunk(file, from, max)
         };
-        let (piece, is_last) = match read {
+        let (chunk, is_last) = match read {
             Ok(read) => read,
             Err(error) if is_damage(&error) || is_missing(&error) => {
                 tracing::warn!(file = file_name(file), %error, "cannot read a file");
@@ -158,9 +158,9 @@ fn feed(
                 return Err(format!("cannot read {}: {}", file_name(file), with_advice(&error)));
             }
         };
-        note_progress(piece.bytes.len(), recovery);
-        from += piece.bytes.len() as u64;
-        recorder.feed_piece(recovery, piece, is_last).map_err(|error| explain(&error))?;
+        note_progress(chunk.bytes.len(), recovery);
+        from += chunk.bytes.len() as u64;
+        recorder.feed_chunk(recovery, chunk, is_last).map_err(|error| explain(&error))?;
         if is_last {
             return Ok(());
         }

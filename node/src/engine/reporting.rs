@@ -33,7 +33,7 @@ impl Driver {
     pub(super) fn log_events(&mut self, now: Instant) {
         for event in self.out.events.drain(..) {
             if matches!(event, Event::Leading { .. } | Event::Following { .. }) {
-                // Doors name the leader in their answers, so the status must change at once.
+                // Listeners name the leader in their replies, so the status must change at once.
                 self.status_due = Instant(0);
             }
             if let Event::RingChanged { .. } = event {
@@ -47,7 +47,7 @@ impl Driver {
                 self.status_due = Instant(0);
             }
             if let Event::SnapshotInstalled { .. } = event {
-                self.runtime_settings.retention().ledger.note_gap(crate::clock::wall());
+                self.runtime_settings.retention().ledger.note_gap(crate::system::clock::wall());
             }
             if let Event::Flush(flush) = &event {
                 self.runtime_settings.retention().ledger.note_flush(self.status.node, flush);

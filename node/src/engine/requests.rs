@@ -7,7 +7,7 @@ use driftless_core::{Admission, ClientId, Turn};
 use driftless_recording::RecordedTurn;
 
 /// Commands of one client in one turn, so that others are served too.
-const MOST_COMMANDS: usize = 1_024;
+const MAX_COMMANDS: usize = 1_024;
 
 /// Why some commands of a client were not taken.
 pub(super) enum Halt {
@@ -26,14 +26,14 @@ pub(super) fn resume(
     client: ClientId,
     bytes: &[u8],
     args: &mut ArgsBuffer,
-    most: usize,
+    max: usize,
 ) -> (usize, Halt) {
     match turn.ask().check_stranger(client, bytes) {
         Ok(Admission::Taken) => {}
         Ok(Admission::Busy) => return (0, Halt::Busy(0)),
         Err(error) => return (bytes.len(), Halt::Broken(error)),
     }
-    match parse_more(bytes, args, most) {
+    match parse_more(bytes, args, max) {
         Ok(Parsed::Incomplete { at_least }) => (0, Halt::Incomplete(at_least)),
         Err(error) => (bytes.len(), Halt::Broken(error)),
         Ok(Parsed::Command { used }) => {
@@ -44,7 +44,7 @@ pub(super) fn resume(
             if admission == Admission::Busy {
                 return (0, Halt::Busy(used));
             }
-            let (more, halt) = request_all(turn, client, &bytes[used..], args, most);
+            let (more, halt) = request_all(turn, client, &bytes[used..], args, max);
             (used + more, halt)
         }
     }
@@ -56,10 +56,10 @@ pub(super) fn request_all(
     client: ClientId,
     bytes: &[u8],
     args: &mut ArgsBuffer,
-    most: usize,
+    max: usize,
 ) -> (usize, Halt) {
     turn.commands(client, bytes, |turn| {
-        let (used, halt) = request_each(turn, client, bytes, args, most);
+        let (used, halt) = request_each(turn, client, bytes, args, max);
         match halt {
             Halt::Incomplete(_) | Halt::Enough => (used, used, halt),
             Halt::Busy(refused) => (used + refused, used, halt),
@@ -73,12 +73,12 @@ fn request_each(
     client: ClientId,
     bytes: &[u8],
     args: &mut ArgsBuffer,
-    most: usize,
+    max: usize,
 ) -> (usize, Halt) {
     let mut used = 0;
     let mut prefetched = 0;
-    for _ in 0..MOST_COMMANDS {
-        let parsed = parse(&bytes[used..], args, most);
+    for _ in 0..MAX_COMMANDS {
+        let parsed = parse(&bytes[used..], args, max);
         let is_short = matches!(parsed, Ok(Parsed::Command { used }) if used <= STRANGER_BULK)
             && args.args(bytes).len() <= STRANGER_ARGUMENTS;
         if !is_short {

@@ -7,7 +7,7 @@ use driftless_core::command::connection::Process;
 use driftless_core::{Instant, Span};
 
 use crate::system;
-use crate::usage::thread_time;
+use crate::system::usage::thread_time;
 
 /// An engine is saturated if it uses this part of a core, in two spans in a row.
 const SATURATED_PERCENT: u64 = 85;

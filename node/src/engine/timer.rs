@@ -12,7 +12,7 @@ use std::time::Duration;
 use driftless_core::{Instant, Span};
 use tokio::time::Sleep;
 
-use crate::clock::Clock;
+use crate::system::clock::Clock;
 
 /// After each write, an engine plans a turn at least this much later: for the mark in its log, and
 /// to tell followers of the commit. The next write usually makes that turn needless.

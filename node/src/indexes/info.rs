@@ -3,7 +3,7 @@
 
 use super::valkey::TextOptions;
 use super::{Index, Words, owned, put_line, put_list};
-use crate::answer::Answer;
+use crate::reply::Reply;
 
 /// The options of a field that have no value, in an order that Redis accepts.
 const FLAGS: [&str; 8] = [
@@ -21,7 +21,7 @@ const UNKNOWN_FORM: &str = "its FT.INFO has an unknown form";
 
 impl Index {
     /// The index that a reply to FT.INFO describes, if Driftless has sent that.
-    pub fn of_own_info(info: &Answer) -> Option<Self> {
+    pub fn of_own_info(info: &Reply) -> Option<Self> {
         let index = Self::of_arguments(&texts(member(info, "create_arguments")?).ok()?)?;
         // Release 0.7 has no aliases, and so no such member.
         let aliases = member(info, "aliases").map_or(Ok(Words::new()), texts).ok()?;
@@ -29,22 +29,22 @@ impl Index {
     }
 
     /// The index's own name, by a reply to FT.INFO.
-    pub fn name_in(info: &Answer) -> Option<Vec<u8>> {
+    pub fn name_in(info: &Reply) -> Option<Vec<u8>> {
         text(member(info, "index_name")?).ok()
     }
 
     /// The keys that an index has refused, by a reply to FT.INFO.
-    pub fn failures_in(info: &Answer) -> Option<u64> {
+    pub fn failures_in(info: &Reply) -> Option<u64> {
         str::from_utf8(&text(member(info, "hash_indexing_failures")?).ok()?).ok()?.parse().ok()
     }
 
     /// The index that another server's reply describes.
-    pub fn of_info(name: &[u8], info: &Answer) -> Self {
+    pub fn of_info(name: &[u8], info: &Reply) -> Self {
         Self::checked(name, definition(info))
     }
 }
 
-fn definition(info: &Answer) -> Result<Words, String> {
+fn definition(info: &Reply) -> Result<Words, String> {
     let mut words = Words::new();
     let rule = member(info, "index_definition").ok_or(UNKNOWN_FORM)?;
     // Redis leaves a score of 0 out.
@@ -76,7 +76,7 @@ fn definition(info: &Answer) -> Result<Words, String> {
     }
     put_valkey_options(info, &mut words)?;
     words.push(b"SCHEMA".to_vec());
-    let Some(Answer::Array(fields)) = member(info, "attributes") else {
+    let Some(Reply::Array(fields)) = member(info, "attributes") else {
         return Err(UNKNOWN_FORM.to_owned());
     };
     for field in fields {
@@ -85,7 +85,7 @@ fn definition(info: &Answer) -> Result<Words, String> {
     Ok(words)
 }
 
-fn put_valkey_options(info: &Answer, words: &mut Words) -> Result<(), String> {
+fn put_valkey_options(info: &Reply, words: &mut Words) -> Result<(), String> {
     if let Some(language) = member(info, "language") {
         words.extend([b"LANGUAGE".to_vec(), text(language)?]);
     }
@@ -162,11 +162,11 @@ fn name_in_redis(option: &[u8]) -> &[u8] {
 }
 
 /// The words of a field, out of all its lists. In RESP3, its flags are the value of a pair.
-fn flat(field: &Answer) -> Result<Words, String> {
-    let parts: Vec<&Answer> = match field {
-        Answer::Array(items) | Answer::Set(items) => items.iter().collect(),
-        Answer::Map(pairs) => {
-            let is_kept = |name: &&Answer| !text(name).is_ok_and(|name| name == b"flags");
+fn flat(field: &Reply) -> Result<Words, String> {
+    let parts: Vec<&Reply> = match field {
+        Reply::Array(items) | Reply::Set(items) => items.iter().collect(),
+        Reply::Map(pairs) => {
+            let is_kept = |name: &&Reply| !text(name).is_ok_and(|name| name == b"flags");
             pairs
                 .iter()
                 .flat_map(|(name, value)| [Some(name).filter(is_kept), Some(value)])
@@ -178,33 +178,33 @@ fn flat(field: &Answer) -> Result<Words, String> {
     Ok(parts.into_iter().map(flat).collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-fn members(map: &Answer) -> Vec<(&Answer, &Answer)> {
+fn members(map: &Reply) -> Vec<(&Reply, &Reply)> {
     match map {
-        Answer::Array(items) => {
+        Reply::Array(items) => {
             items.as_chunks::<2>().0.iter().map(|pair| (&pair[0], &pair[1])).collect()
         }
-        Answer::Map(pairs) => pairs.iter().map(|(name, value)| (name, value)).collect(),
+        Reply::Map(pairs) => pairs.iter().map(|(name, value)| (name, value)).collect(),
         _ => Vec::new(),
     }
 }
 
-fn member<'a>(map: &'a Answer, wanted: &str) -> Option<&'a Answer> {
+fn member<'a>(map: &'a Reply, wanted: &str) -> Option<&'a Reply> {
     let is_wanted = |name| text(name).is_ok_and(|name| name == wanted.as_bytes());
     members(map).into_iter().find(|(name, _)| is_wanted(name)).map(|(_, value)| value)
 }
 
-fn texts(list: &Answer) -> Result<Words, String> {
+fn texts(list: &Reply) -> Result<Words, String> {
     match list {
-        Answer::Array(items) | Answer::Set(items) => items.iter().map(text).collect(),
+        Reply::Array(items) | Reply::Set(items) => items.iter().map(text).collect(),
         _ => Err(UNKNOWN_FORM.to_owned()),
     }
 }
 
-fn text(answer: &Answer) -> Result<Vec<u8>, String> {
-    match answer {
-        Answer::Simple(text) | Answer::Double(text) => Ok(text.clone().into_bytes()),
-        Answer::Integer(number) => Ok(number.to_string().into_bytes()),
-        Answer::Bulk(bytes) => Ok(bytes.clone()),
+fn text(reply: &Reply) -> Result<Vec<u8>, String> {
+    match reply {
+        Reply::Simple(text) | Reply::Double(text) => Ok(text.clone().into_bytes()),
+        Reply::Integer(number) => Ok(number.to_string().into_bytes()),
+        Reply::Bulk(bytes) => Ok(bytes.clone()),
         _ => Err(UNKNOWN_FORM.to_owned()),
     }
 }
@@ -214,16 +214,16 @@ mod tests {
     use super::*;
     use crate::indexes::tests::index;
 
-    fn list(line: &str) -> Vec<Answer> {
-        line.split(' ').map(|word| Answer::Simple(word.to_owned())).collect()
+    fn list(line: &str) -> Vec<Reply> {
+        line.split(' ').map(|word| Reply::Simple(word.to_owned())).collect()
     }
 
     /// A reply in RESP2 with the prefix `k:`, these pairs of its definition, and one field.
-    fn info(pairs: &str, field: &str) -> Answer {
-        let named = |name, items| [list(name), vec![Answer::Array(items)]].concat();
+    fn info(pairs: &str, field: &str) -> Reply {
+        let named = |name, items| [list(name), vec![Reply::Array(items)]].concat();
         let definition = [named("prefixes", list("k:")), list(pairs)].concat();
-        let field = Answer::Array(list(&format!("identifier f attribute g type {field}")));
-        Answer::Array(
+        let field = Reply::Array(list(&format!("identifier f attribute g type {field}")));
+        Reply::Array(
             [named("index_definition", definition), named("attributes", vec![field])].concat(),
         )
     }

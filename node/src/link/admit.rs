@@ -18,9 +18,9 @@ pub(super) fn proof(settings: &Settings) -> u64 {
 }
 
 impl Links {
-    /// The answer to a `Hello`. A new node gets the address of the lowest live node. All new nodes
+    /// The reply to a `Hello`. A new node gets the address of the lowest live node. All new nodes
     /// ask that one for a number, so no two get the same.
-    pub(super) fn answer_to(&self, greeting: &Greeting) -> Hello {
+    pub(super) fn reply_to(&self, greeting: &Greeting) -> Hello {
         let theirs = &greeting.hello;
         if theirs.node != NO_NUMBER {
             return self.hello(theirs.engine, Some(theirs.node));

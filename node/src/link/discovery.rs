@@ -30,7 +30,7 @@ pub(crate) struct Discovered {
 
 impl Links {
     /// Asks the nodes at these addresses for their settings, and for the last known address of this
-    /// node. `peers` may name any of their doors.
+    /// node. `peers` may name any of their listeners.
     pub(crate) async fn discover(self: &Arc<Self>, peers: &[SocketAddr]) -> Discovered {
         let mut probed = BTreeSet::from([self.advertised()]);
         let mut next: BTreeSet<_> = peers.iter().copied().collect();
@@ -44,9 +44,9 @@ impl Links {
                 let links = self.clone();
                 net::spawn(async move { (address, links.probe(address).await) })
             });
-            // All requests are sent before the first answer is awaited.
-            for answer in probes.collect::<Vec<_>>() {
-                match answer.await {
+            // All requests are sent before the first reply is awaited.
+            for reply in probes.collect::<Vec<_>>() {
+                match reply.await {
                     // The expected node may return to that address.
                     Ok((address, Ok(theirs))) if !self.shares_identity(&theirs) => {
                         silent.push(address);
@@ -111,7 +111,7 @@ impl Links {
         });
     }
 
-    /// The node address of a member of this cluster, if one answers at any of its doors. The
+    /// The node address of a member of this cluster, if one answers at any of its listeners. The
     /// question has no effect on either node.
     pub(crate) async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
         let theirs = self.ask(address).await?;

@@ -28,7 +28,7 @@ use super::secret::{Choice, Key, Purpose, SIGNATURE_BYTES, Secrets};
 use super::{Hello, HelloError, versions};
 use crate::error::NodeError;
 use crate::net::Stream;
-use crate::settings::{MOST_NODES, Settings};
+use crate::settings::{MAX_NODES, Settings};
 use crate::tls::Tls;
 
 /// The proof of a node's own secret.
@@ -118,19 +118,19 @@ impl Guard {
         self.demands.store(true, Ordering::Release);
     }
 
-    /// Receives the `Hello` of a dialer, and sends the one that `answer` makes, if any. `node` is
+    /// Receives the `Hello` of a dialer, and sends the one that `reply` makes, if any. `node` is
     /// this one.
     pub(super) async fn accept(
         &self,
         tls: &Tls,
         stream: &mut Stream,
         node: NodeId,
-        answer: impl FnOnce(&Greeting) -> Option<Hello>,
+        reply: impl FnOnce(&Greeting) -> Option<Hello>,
     ) -> Result<Greeting, HelloError> {
         let host = stream.peer_addr()?.ip();
         let mut head = [0; HEAD_BYTES];
         stream.read_exact(&mut head).await?;
-        let accepted = self.accept_after(tls, head, stream, node, answer).await;
+        let accepted = self.accept_after(tls, head, stream, node, reply).await;
         if let Err(error) = &accepted {
             versions::log_error(host, error);
         }
@@ -147,7 +147,7 @@ impl Guard {
         head: [u8; HEAD_BYTES],
         stream: &mut Stream,
         node: NodeId,
-        answer: impl FnOnce(&Greeting) -> Option<Hello>,
+        reply: impl FnOnce(&Greeting) -> Option<Hello>,
     ) -> Result<Greeting, HelloError> {
         let certificate = tls.shown_by(stream);
         let judge = |hello: &Hello, proof, digest: Option<&str>| {
@@ -161,7 +161,7 @@ impl Guard {
                 return Err(proof::refuse(stream).await);
             }
             let theirs = self.unproven(theirs);
-            let Some(ours) = answer(&theirs) else { return Ok(theirs) };
+            let Some(ours) = reply(&theirs) else { return Ok(theirs) };
             veiled(ours, verdict == Verdict::Hold).send(stream).await?;
             return Ok(theirs);
         }
@@ -188,10 +188,10 @@ impl Guard {
         let shown = sealed.hello.hash_secret;
         sealed.hello.hash_secret = self.screen().and_then(|screen| screen.unveil(shown)).or(shown);
         let theirs = self.proven(sealed, proof);
-        if let Some(hello) = answer(&theirs) {
+        if let Some(hello) = reply(&theirs) {
             let hello = veiled(hello, verdict == Verdict::Hold);
             let ours = Sealed { to: None, demands: self.demands(), digest: None, hello };
-            heard.answer(stream, &key, &ours).await?;
+            heard.reply(stream, &key, &ours).await?;
         }
         Ok(theirs)
     }
@@ -303,7 +303,7 @@ impl Guard {
     fn note_signer(&self, address: SocketAddr, proof: Option<Proof>) {
         let mut signers = lock(&self.signers);
         signers.remove(&address);
-        if let Some(proof) = proof.filter(|_| signers.len() < MOST_NODES as usize) {
+        if let Some(proof) = proof.filter(|_| signers.len() < MAX_NODES as usize) {
             signers.insert(address, proof);
         }
     }

@@ -30,7 +30,7 @@ pub const VERSION: u16 = 8;
 pub(super) const PROVING: u16 = PROOF_BIT | VERSION;
 const PROOF_BIT: u16 = 0x8000;
 pub(super) const HEAD_BYTES: usize = 8;
-const MOST_BODY_BYTES: usize = 32 << 10;
+const MAX_BODY_BYTES: usize = 32 << 10;
 /// Stands for no engine: a node has fewer engines.
 const NO_ENGINE: u8 = u8::MAX;
 
@@ -57,7 +57,7 @@ pub struct Hello {
     pub hash_secret: Option<u64>,
     /// The ring of the sender, once it serves.
     pub ring: RingSummary,
-    /// The request of a new node, or the answer to it.
+    /// The request of a new node, or the reply to it.
     pub admission: Admission,
     /// The settings on which all nodes agree.
     pub shared: Shared,
@@ -66,13 +66,13 @@ pub struct Hello {
 /// The part of a [`Hello`] that admits a new node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admission {
-    /// From a new node, in a handshake without proofs: a hash of its password, or 0. In the answer
+    /// From a new node, in a handshake without proofs: a hash of its password, or 0. In the reply
     /// to an inquiry: all ones, if a statement follows.
     pub proof: u64,
-    /// From a new node: the least number to reserve for it. The answer has the reserved one. 0:
+    /// From a new node: the least number to reserve for it. The reply has the reserved one. 0:
     /// none.
     pub number: u32,
-    /// In the answer: the password is wrong.
+    /// In the reply: the password is wrong.
     pub refused: bool,
 }
 
@@ -171,7 +171,7 @@ impl Hello {
             put_u64(buffer, secret);
         }
         let length = buffer.len() - HEAD_BYTES;
-        assert!(length <= MOST_BODY_BYTES, "the settings have a limited length");
+        assert!(length <= MAX_BODY_BYTES, "the settings have a limited length");
         buffer[6..8].copy_from_slice(&(length as u16).to_le_bytes());
         let sum = checksum(0, buffer);
         put_u32(buffer, 0);
@@ -274,7 +274,7 @@ pub(super) fn body_length(head: &[u8]) -> Result<usize, HelloError> {
         version => return Err(HelloError::Version(version & !PROOF_BIT)),
     }
     let length = usize::from(reader.u16()?);
-    if length > MOST_BODY_BYTES { Err(HelloError::Foreign) } else { Ok(length) }
+    if length > MAX_BODY_BYTES { Err(HelloError::Foreign) } else { Ok(length) }
 }
 
 #[cfg(test)]

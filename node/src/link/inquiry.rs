@@ -17,7 +17,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use driftless_core::start::{Answer, Directory, Form, Outcome, Question, Reply, Statement, Target};
+use driftless_core::start::{
+    Directory, Form, Outcome, Question, Replies, Reply, Statement, Target,
+};
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -34,7 +36,7 @@ use crate::tls::{Refusal, Tls};
 /// No data directory has this number, because theirs have 63 bits.
 const INQUIRY: u64 = u64::MAX;
 /// The longest message. It has room for the names of thousands of peers.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// What the dialer adds to its `Hello`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -93,10 +95,10 @@ pub(super) struct Asker<'a> {
     pub(super) peers: &'a [String],
 }
 
-/// The answer to a question, and the whole handshakes behind it by the dialed address.
+/// The reply to a question, and the whole handshakes behind it by the dialed address.
 #[derive(Debug)]
 pub(super) struct Asked {
-    pub(super) answer: Answer,
+    pub(super) reply: Replies,
     pub(super) greetings: Vec<(SocketAddr, Greeting)>,
     /// Why an address seems silent, if one side has refused the certificate of the other.
     pub(super) objection: Option<String>,
@@ -145,7 +147,7 @@ impl Asker<'_> {
             };
             replies.push(Reply::new(at, outcome));
         }
-        Asked { answer: Answer::new(question, replies), greetings, objection, too_old }
+        Asked { reply: Replies::new(question, replies), greetings, objection, too_old }
     }
 
     async fn dial(
@@ -183,7 +185,7 @@ pub(super) fn is_inquiry(theirs: &Hello) -> bool {
     theirs.node == NO_NUMBER && theirs.instance == INQUIRY
 }
 
-/// Marks the answer to an inquiry. Release 0.7 would otherwise not insist on the statement.
+/// Marks the reply to an inquiry. Release 0.7 would otherwise not insist on the statement.
 pub(super) fn mark(ours: &mut Hello) {
     ours.admission.proof = INQUIRY;
 }
@@ -205,7 +207,7 @@ async fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {
 
 async fn receive<T: DeserializeOwned>(stream: &mut Stream) -> io::Result<T> {
     let length = stream.read_u32_le().await? as usize;
-    if length > MOST_BYTES {
+    if length > MAX_BYTES {
         return Err(io::Error::other("the message is too long"));
     }
     let mut body = vec![0; length];

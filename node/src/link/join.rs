@@ -38,7 +38,7 @@ pub(super) const ASK_EVERY: Duration = Duration::from_millis(100);
 /// Time before the first warning that the node still waits. It doubles each time.
 const FIRST_WARNING: Duration = Duration::from_secs(2);
 /// Handshakes that a waiting node answers at once. Further ones wait.
-const MOST_HANDSHAKES: usize = 64;
+const MAX_HANDSHAKES: usize = 64;
 
 /// The handshakes of the last round, by the dialed address.
 type Greetings = BTreeMap<SocketAddr, Greeting>;
@@ -158,7 +158,7 @@ impl Newcomer {
     }
 
     /// Answers the nodes and operators that connect while this node waits.
-    pub(crate) async fn answer(&self, mut streams: mpsc::Receiver<Stream>) -> Infallible {
+    pub(crate) async fn reply(&self, mut streams: mpsc::Receiver<Stream>) -> Infallible {
         // Nobody may order a founding without the secret.
         let guard = Guard::new(&self.settings, true);
         let mut handshakes = FuturesUnordered::new();
@@ -166,23 +166,23 @@ impl Newcomer {
             tokio::select! {
                 biased;
                 Some(_) = handshakes.next() => (),
-                Some(stream) = streams.recv(), if handshakes.len() < MOST_HANDSHAKES => {
-                    handshakes.push(timeout(2 * self.limit(), self.answer_one(&guard, stream)));
+                Some(stream) = streams.recv(), if handshakes.len() < MAX_HANDSHAKES => {
+                    handshakes.push(timeout(2 * self.limit(), self.reply_to_one(&guard, stream)));
                 }
                 else => std::future::pending::<()>().await,
             }
         }
     }
 
-    /// Only an inquiry gets an answer. To all others, the node is down.
-    async fn answer_one(&self, guard: &Guard, mut stream: Stream) -> Result<(), HelloError> {
+    /// Only an inquiry gets a reply. To all others, the node is down.
+    async fn reply_to_one(&self, guard: &Guard, mut stream: Stream) -> Result<(), HelloError> {
         let node = self.settings.node;
-        let answer = |theirs: &Greeting| {
+        let reply = |theirs: &Greeting| {
             let mut ours = hello_of(&self.settings, node);
             inquiry::mark(&mut ours);
             inquiry::is_inquiry(&theirs.hello).then_some(ours)
         };
-        let theirs = guard.accept(&self.tls, &mut stream, node, answer).await?.hello;
+        let theirs = guard.accept(&self.tls, &mut stream, node, reply).await?.hello;
         if !inquiry::is_inquiry(&theirs) {
             let now = time_since(self.begun);
             if theirs.node.is_possible() {
@@ -204,14 +204,14 @@ impl Newcomer {
     async fn ask_and_decide(&self, greetings: &mut Greetings) -> Result<Round, NodeError> {
         let questions = lock(&self.search).questions();
         let asked = join_all(questions.into_iter().map(|it| self.ask(it, greetings))).await;
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         let mut objection = None;
         if let Some(address) = asked.iter().find_map(|one| one.too_old) {
             return Err(NodeError::TooOld { address });
         }
         greetings.clear();
         for one in asked {
-            answers.push(one.answer);
+            replies.push(one.reply);
             objection = objection.or(one.objection);
             for (at, greeting) in one.greetings {
                 // The reply to an inquiry comes first, and only it names the lowest member.
@@ -219,7 +219,7 @@ impl Newcomer {
             }
         }
 
-        let decision = lock(&self.search).decide(&answers, time_since(self.begun));
+        let decision = lock(&self.search).decide(&replies, time_since(self.begun));
         Ok(Round { decision, objection })
     }
 
@@ -251,8 +251,8 @@ impl Newcomer {
         self.check_reach(at, theirs)?;
         let mut flags = Flags::from(theirs.shared.clone()).or(self.flags.clone());
         if self.flags.asks_for_number() {
-            let least = theirs.ring.last_node.saturating_add(1);
-            let Some(number) = self.reserve(theirs.heard_at.unwrap_or(at), least).await else {
+            let min = theirs.ring.last_node.saturating_add(1);
+            let Some(number) = self.reserve(theirs.heard_at.unwrap_or(at), min).await else {
                 return Ok(None);
             };
             flags.node_num = Some(number);
@@ -262,11 +262,11 @@ impl Newcomer {
     }
 
     /// Asks a member for a number. See [`Admission::number`].
-    async fn reserve(&self, at: SocketAddr, least: u32) -> Option<u32> {
+    async fn reserve(&self, at: SocketAddr, min: u32) -> Option<u32> {
         let mut question = hello_of(&self.settings, NO_NUMBER);
-        question.admission.number = least;
-        let answer = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
-        Some(answer.ok()?.1.hello.admission.number)
+        question.admission.number = min;
+        let reply = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
+        Some(reply.ok()?.1.hello.admission.number)
     }
 
     /// Refuses flags that contradict the ring.

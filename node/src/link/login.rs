@@ -16,7 +16,7 @@ pub(super) const QUESTION: &[u8] = b"salts";
 /// Stands in place of a salt if no password is needed, and is the key then.
 const OPEN: &str = "-";
 /// The most passwords that are offered or tried. Each costs a slow hash.
-const MOST_SALTS: usize = 32;
+const MAX_SALTS: usize = 32;
 
 /// The password of a dialer.
 #[derive(Debug)]
@@ -31,11 +31,11 @@ impl Login {
         Self { digest: password.map(passwords::digest_of), keys: Mutex::default() }
     }
 
-    /// The keys to try after an answer to [`QUESTION`], each with the digest to seal. Anybody knows
+    /// The keys to try after a reply to [`QUESTION`], each with the digest to seal. Anybody knows
     /// that of an open cluster, so it seals none, and is of no use to a node that `demands` proofs.
-    pub(super) fn keys(&self, answer: &[u8], demands: bool) -> Vec<(Key, Option<String>)> {
+    pub(super) fn keys(&self, reply: &[u8], demands: bool) -> Vec<(Key, Option<String>)> {
         let mut known = lock(&self.keys);
-        if known.len() > MOST_SALTS {
+        if known.len() > MAX_SALTS {
             known.clear();
         }
         let attempt = |salt: &str| {
@@ -46,11 +46,11 @@ impl Login {
             let key = known.entry(salt.to_owned()).or_insert_with(derive).clone()?;
             Some((key, self.digest.clone()))
         };
-        String::from_utf8_lossy(answer).lines().take(MOST_SALTS).filter_map(attempt).collect()
+        String::from_utf8_lossy(reply).lines().take(MAX_SALTS).filter_map(attempt).collect()
     }
 }
 
-/// The answer to [`QUESTION`].
+/// The reply to [`QUESTION`].
 pub(super) fn salts(needs: &Needs) -> Vec<u8> {
     // A hash ends with `$salt$output`.
     let salts = secrets(needs).into_iter().map(|it| it.rsplit('$').nth(1).unwrap_or(OPEN));
@@ -66,7 +66,7 @@ fn secrets(needs: &Needs) -> Vec<&str> {
     match needs {
         Needs::Setting => Vec::new(),
         Needs::Nothing => vec![OPEN],
-        Needs::OneOf(hashes) => hashes.iter().take(MOST_SALTS).map(String::as_str).collect(),
+        Needs::OneOf(hashes) => hashes.iter().take(MAX_SALTS).map(String::as_str).collect(),
     }
 }
 

@@ -4,9 +4,9 @@ use std::io;
 
 use super::Hello;
 use super::guard::{Greeting, Trust};
-use crate::clock;
 use crate::error::NodeError;
 use crate::settings::{Membership, Settings};
+use crate::system::clock;
 
 /// The random bits of an origin. The others are the time in milliseconds.
 const RANDOM_BITS: u32 = 20;

@@ -72,8 +72,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Time before another attempt starts beside an unanswered one.
 const TRY_EVERY: Duration = Duration::from_millis(250);
 
-/// HTTP connections that wait for the door.
-const MOST_WAITING: usize = 64;
+/// HTTP connections that wait for the listener.
+const MAX_WAITING: usize = 64;
 
 /// The shared state of all connections to other nodes.
 #[derive(Debug)]
@@ -198,12 +198,12 @@ impl Links {
     /// Returns the HTTP connections that arrive at the port for nodes. Without this call, that port
     /// refuses HTTP.
     pub(crate) fn http_connections(&self) -> mpsc::Receiver<Detached> {
-        let (http, passed) = mpsc::channel(MOST_WAITING);
-        assert!(self.http.set(http).is_ok(), "one door takes them");
+        let (http, passed) = mpsc::channel(MAX_WAITING);
+        assert!(self.http.set(http).is_ok(), "one listener takes them");
         passed
     }
 
-    /// Passes a new connection to the handshake of nodes or to the HTTP door.
+    /// Passes a new connection to the handshake of nodes or to the HTTP listener.
     async fn dispatch(&self, stream: TcpStream) {
         if stream.set_nodelay(true).is_err() {
             return;
@@ -225,24 +225,28 @@ impl Links {
     }
 
     /// Answers the handshake of a node, at whatever port it has connected. So a node learns the
-    /// right port from any door.
+    /// right port from any listener.
     pub(crate) async fn accept_node(&self, stream: Stream) {
         self.greet(stream, true).await;
     }
 
     /// Engines connect only at the port for nodes, which a firewall may protect.
-    async fn greet(&self, stream: Stream, at_door: bool) {
+    async fn greet(&self, stream: Stream, at_listener: bool) {
         let from = stream.peer_addr();
-        match (self.answer_handshake(stream, at_door).await, from) {
+        match (self.reply_to_handshake(stream, at_listener).await, from) {
             (Ok(()), _) => (),
             (Err(HelloError::Unproven), Ok(from)) => self.guard.log_refusal(from),
             (Err(error), _) => tracing::debug!(%error, "refused a connection of a node"),
         }
     }
 
-    async fn answer_handshake(&self, mut stream: Stream, at_door: bool) -> Result<(), HelloError> {
-        let answer = |theirs: &Greeting| Some(self.answer_to(theirs));
-        let exchange = self.guard.accept(&self.tls, &mut stream, self.node, answer);
+    async fn reply_to_handshake(
+        &self,
+        mut stream: Stream,
+        at_listener: bool,
+    ) -> Result<(), HelloError> {
+        let response = |theirs: &Greeting| Some(self.reply_to(theirs));
+        let exchange = self.guard.accept(&self.tls, &mut stream, self.node, response);
         let exchanged = timeout(self.connect_timeout, exchange).await;
         let greeting = exchanged.map_err(|_| timed_out())??;
         let theirs = &greeting.hello;
@@ -252,7 +256,7 @@ impl Links {
         }
         let fits = theirs.node.is_possible() && self.check_peer(&greeting);
         let Some(engine) = theirs.engine else { return Ok(()) };
-        let expected = theirs.node != self.node && !at_door;
+        let expected = theirs.node != self.node && !at_listener;
         if !fits || !expected || engine.0 >= self.shared.engines {
             return Err(HelloError::Foreign);
         }

@@ -50,17 +50,17 @@ pub async fn found(flags: &Flags, addresses: Vec<String>) -> Result<String, Node
             }
         };
         let asked = join_all(order.questions().into_iter().map(ask)).await;
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         let mut refused = None;
-        for (target, Asked { answer, greetings, objection, .. }) in asked {
-            answers.push(answer);
+        for (target, Asked { reply, greetings, objection, .. }) in asked {
+            replies.push(reply);
             refused = refused.or(objection);
             if !greetings.is_empty() {
                 let addresses = greetings.iter().map(|(_, theirs)| theirs.hello.address);
                 node_addresses.insert(target, addresses.collect());
             }
         }
-        match order.decide(&answers, time_since(begun)) {
+        match order.decide(&replies, time_since(begun)) {
             Progress::Founded { has_existed: true, .. } => {
                 return Ok("the cluster is founded already; nothing has changed".to_owned());
             }

@@ -58,7 +58,7 @@ pub(super) fn begins(head: [u8; HEAD_BYTES]) -> bool {
     head[..4] == MAGIC && head[4..6] == PROVING.to_le_bytes()
 }
 
-/// The side of the dialer. Returns the answer.
+/// The side of the dialer. Returns the reply.
 pub(super) async fn ask(
     stream: &mut Stream,
     key: &Key,
@@ -68,8 +68,8 @@ pub(super) async fn ask(
     send(stream, &own).await?;
     let challenges = join(&own, &receive(stream).await?)?;
     send(stream, &key.seal(Purpose::Question, &challenges, ours.encode())).await?;
-    let answer = key.open(Purpose::Answer, &challenges, &receive(stream).await?);
-    Sealed::decode(&answer.ok_or(HelloError::Unproven)?)
+    let reply = key.open(Purpose::Replies, &challenges, &receive(stream).await?);
+    Sealed::decode(&reply.ok_or(HelloError::Unproven)?)
 }
 
 /// Asks for the salts of the stored passwords.
@@ -78,7 +78,7 @@ pub(super) async fn ask_for_salts(stream: &mut Stream) -> Result<Vec<u8>, HelloE
     receive(stream).await
 }
 
-/// The side of the acceptor, up to its answer. `head` has been read already. `None` if the dialer
+/// The side of the acceptor, up to its reply. `head` has been read already. `None` if the dialer
 /// has only asked for the `salts`.
 pub(super) async fn hear(
     stream: &mut Stream,
@@ -110,13 +110,13 @@ impl Heard {
     }
 
     /// Proves the key that the dialer has used.
-    pub(super) async fn answer(
+    pub(super) async fn reply(
         self,
         stream: &mut Stream,
         key: &Key,
         ours: &Sealed,
     ) -> io::Result<()> {
-        send(stream, &key.seal(Purpose::Answer, &self.challenges, ours.encode())).await
+        send(stream, &key.seal(Purpose::Replies, &self.challenges, ours.encode())).await
     }
 }
 

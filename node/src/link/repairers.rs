@@ -24,8 +24,8 @@ impl Links {
         }
         let mut waits = Some(waits);
         loop {
-            let answers = join_all(questions.iter().map(|it| self.answer(it.clone()))).await;
-            if self.vet(|it| it.has_repairers(&answers)) {
+            let replies = join_all(questions.iter().map(|it| self.reply(it.clone()))).await;
+            if self.vet(|it| it.has_repairers(&replies)) {
                 return;
             }
             if let Some(waits) = waits.take() {

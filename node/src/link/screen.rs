@@ -40,7 +40,7 @@ pub(super) struct Caller<'a> {
     pub(super) certificate: Shown,
 }
 
-/// The answer to a caller.
+/// The reply to a caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Admit,
@@ -188,8 +188,8 @@ impl Screen {
             return Verdict::Refuse;
         }
         // Without a password, only its certificate sets a node apart from an application.
-        let least = if needs_password { Shown::Trusted } else { Shown::OfNode };
-        if self.needs_certificate && caller.certificate < least {
+        let min = if needs_password { Shown::Trusted } else { Shown::OfNode };
+        if self.needs_certificate && caller.certificate < min {
             return Verdict::Refuse;
         }
         if users.are_doubted { Verdict::Hold } else { Verdict::Admit }

@@ -20,8 +20,8 @@ pub(super) const SIGNATURE_BYTES: usize = 32;
 pub(super) enum Purpose {
     /// The `Hello` of the node that has connected.
     Question = 1,
-    /// The `Hello` in the answer.
-    Answer = 2,
+    /// The `Hello` in the reply.
+    Replies = 2,
     /// A datagram of gossip.
     Gossip = 3,
     /// A request for the statistics of a node.
@@ -134,7 +134,7 @@ mod tests {
         assert!(!sealed.starts_with(b"hello"));
         assert_eq!(key.open(Purpose::Question, b"challenges", &sealed).unwrap(), b"hello");
         assert_eq!(other.open(Purpose::Question, b"challenges", &sealed), None);
-        assert_eq!(key.open(Purpose::Answer, b"challenges", &sealed), None, "reflected");
+        assert_eq!(key.open(Purpose::Replies, b"challenges", &sealed), None, "reflected");
         assert_eq!(key.open(Purpose::Question, b"later ones", &sealed), None, "replayed");
         assert_eq!(key.open(Purpose::Question, b"challenges", &sealed[1..]), None, "changed");
         assert_eq!(key.open(Purpose::Question, b"challenges", b""), None);

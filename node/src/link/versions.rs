@@ -17,7 +17,7 @@ use crate::net::{MAGIC, Stream};
 use crate::settings::{EventualKeyspaces, RingSummary, Shared};
 
 /// The log names at most this many pairs of a host and a version.
-const MOST_LOGGED: usize = 1_000;
+const MAX_LOGGED: usize = 1_000;
 
 /// Logs an error of a handshake with a host, if versions are its cause.
 pub(super) fn log_error(host: IpAddr, error: &HelloError) {
@@ -61,7 +61,7 @@ pub(super) async fn refuse(stream: &mut Stream, head: [u8; HEAD_BYTES]) {
     put_u16(&mut ours, 0);
     // The other side may be gone.
     if stream.write_all(&ours).await.is_ok() && stream.flush().await.is_ok() {
-        // Closing with unread bytes would reset the connection, and might lose the answer.
+        // Closing with unread bytes would reset the connection, and might lose the reply.
         let body = u16::from_le_bytes([head[6], head[7]]);
         let _ = stream.read_exact(&mut vec![0; usize::from(body) + 4]).await;
     }
@@ -71,7 +71,7 @@ fn log(host: IpAddr, theirs: &str, advice: &str) {
     /// A new node asks its peers before it has its links, so the process keeps this list.
     static LOGGED: Mutex<BTreeSet<(IpAddr, String)>> = Mutex::new(BTreeSet::new());
     let mut logged = lock(&LOGGED);
-    if logged.len() < MOST_LOGGED && logged.insert((host, theirs.to_owned())) {
+    if logged.len() < MAX_LOGGED && logged.insert((host, theirs.to_owned())) {
         let release = driftless_core::VERSION;
         let Level(lowest) = Level::LOWEST;
         let Level(highest) = Level::SPOKEN;

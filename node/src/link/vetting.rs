@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use driftless_core::ring::Ring;
 use driftless_core::start::{
-    Action, Answer, Claim, Difference, Facts, Notice, Question, Refusal, Statement, Vetting,
+    Action, Claim, Difference, Facts, Notice, Question, Refusal, Replies, Statement, Vetting,
 };
 use driftless_core::{EngineId, NodeId, Span};
 use tokio::sync::{Notify, watch};
@@ -34,7 +34,7 @@ const LISTEN_AT_MOST: Duration = Duration::from_secs(5);
 /// Time between two looks at a verdict that is under way.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// The log names at most this many nodes of other clusters.
-const MOST_STRANGERS: usize = 1_000;
+const MAX_STRANGERS: usize = 1_000;
 
 /// The machine, and what its driver keeps.
 #[derive(Debug)]
@@ -234,19 +234,19 @@ impl Links {
     }
 
     async fn ask_and_pass_on(self: Arc<Self>, question: Question) {
-        let answer = self.answer(question).await;
-        self.vet(|it| it.answered(answer));
+        let reply = self.reply(question).await;
+        self.vet(|it| it.replied(reply));
     }
 
     /// Carries out a question of the machine.
-    pub(super) async fn answer(&self, question: Question) -> Answer {
+    pub(super) async fn reply(&self, question: Question) -> Replies {
         let asker = Asker {
             guard: &self.guard,
             tls: &self.tls,
             limit: self.connect_timeout,
             peers: &self.vetting.peers,
         };
-        asker.ask(question, &self.hello(None, None)).await.answer
+        asker.ask(question, &self.hello(None, None)).await.reply
     }
 
     fn carry_out(&self, action: Action) {
@@ -273,7 +273,7 @@ impl Links {
         match notice {
             Notice::Stranger(address) => {
                 let mut logged = lock(&self.vetting.strangers);
-                if logged.len() < MOST_STRANGERS && logged.insert(address) {
+                if logged.len() < MAX_STRANGERS && logged.insert(address) {
                     tracing::warn!(%address, "refused a node of another cluster");
                 }
             }
@@ -304,7 +304,7 @@ impl Links {
                 ours: difference.ours,
                 theirs: difference.theirs,
                 peers: peers.iter().map(|node| node.0).collect(),
-                most: are_most,
+                max: are_most,
             },
             Refusal::NumberTaken { node, at } => {
                 NodeError::NumberTaken { node: node.0, address: at }

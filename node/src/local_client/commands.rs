@@ -1,4 +1,4 @@
-//! The commands of the doors, with their results as types.
+//! The commands of the listeners, with their results as types.
 
 use std::fmt;
 use std::io;
@@ -7,10 +7,10 @@ use std::time::Duration;
 use driftless_core::command::spec::category;
 use driftless_core::command::spec::flag::{BLOCKING, READONLY, WRITE};
 use driftless_core::command::{Counting, Spec, lookup, may_join, resolve};
-use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
+use driftless_core::resp::{ArgsBuffer, MAX_ARGUMENTS};
 
 use super::Session;
-use crate::answer::{Answer, is_for_now};
+use crate::reply::{Reply, is_for_now};
 
 const DOES_NOT_FIT: &str = "ERR Only commands on keys that answer at once run here. Others need the connection of a Redis client";
 
@@ -82,7 +82,7 @@ impl CommandError {
         }
     }
 
-    /// A door cannot pass on the answer to a command, because it has `what`.
+    /// A listener cannot pass on the reply to a command, because it has `what`.
     pub(crate) fn too_large<A: AsRef<[u8]>>(command: &[A], what: &str) -> Self {
         let spec = command.first().and_then(|name| lookup(name.as_ref()));
         Self::of(if spec.is_some_and(|spec| spec.has(WRITE) || spec.runs_script()) {
@@ -158,8 +158,8 @@ impl Session {
         }
     }
 
-    /// Like [`Session::check_login`], but asks the engine only until it has said yes. A door reads
-    /// no long request before that.
+    /// Like [`Session::check_login`], but asks the engine only until it has said yes. A listener
+    /// reads no long request before that.
     pub(crate) async fn admit(&mut self) -> Outcome<()> {
         if !self.admitted {
             self.check_login().await?;
@@ -169,12 +169,12 @@ impl Session {
     }
 
     /// Runs any command. An error answer becomes an `Err`.
-    pub(crate) async fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+    pub(crate) async fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Reply> {
         self.run_as(Counting::Counted, command).await
     }
 
     /// Runs a command that no user has sent, with the rights of this session.
-    pub(crate) async fn run_uncounted<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+    pub(crate) async fn run_uncounted<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Reply> {
         self.run_as(Counting::Uncounted, command).await
     }
 
@@ -182,12 +182,12 @@ impl Session {
         &mut self,
         counting: Counting,
         command: &[A],
-    ) -> Outcome<Answer> {
+    ) -> Outcome<Reply> {
         self.check_size(counting, command)?;
         self.put_as(counting, command);
         self.send().await?;
-        let answer = self.answer_within(self.bounds.values()).await?;
-        self.outcome(command, answer)
+        let reply = self.reply_within(self.bounds.values()).await?;
+        self.outcome(command, reply)
     }
 
     /// Refuses a command at which the engine would close the session.
@@ -198,8 +198,8 @@ impl Session {
         let count = command.len() + usize::from(prefix.is_some());
         let words = command.iter().map(|word| word.as_ref().len()).chain(prefix);
         let bytes: usize = words.map(|length| line(length) + length + 2).sum();
-        let why = if count > MOST_ARGUMENTS {
-            format!("a command has at most {MOST_ARGUMENTS} arguments")
+        let why = if count > MAX_ARGUMENTS {
+            format!("a command has at most {MAX_ARGUMENTS} arguments")
         } else if line(count) + bytes > self.bounds.request {
             self.bounds.too_large()
         } else {
@@ -208,10 +208,10 @@ impl Session {
         Err(CommandError::Invalid(format!("ERR {why}")))
     }
 
-    fn outcome<A: AsRef<[u8]>>(&self, command: &[A], answer: Option<Answer>) -> Outcome<Answer> {
-        match answer {
-            Some(Answer::Error(error)) => Err(CommandError::of_command(command, error)),
-            Some(answer) => Ok(answer),
+    fn outcome<A: AsRef<[u8]>>(&self, command: &[A], reply: Option<Reply>) -> Outcome<Reply> {
+        match reply {
+            Some(Reply::Error(error)) => Err(CommandError::of_command(command, error)),
+            Some(reply) => Ok(reply),
             None => {
                 let what = format!("more than {} values", self.bounds.values());
                 Err(CommandError::too_large(command, &what))
@@ -222,22 +222,22 @@ impl Session {
     /// Changes the ring by the words after RING. Returns its new epoch.
     pub(crate) async fn change_ring(&mut self, words: &[&str]) -> Outcome<u64> {
         match self.run(&[&["RING"], words].concat()).await? {
-            Answer::Integer(epoch) => Ok(epoch.cast_unsigned()),
+            Reply::Integer(epoch) => Ok(epoch.cast_unsigned()),
             other => Err(unexpected(&other)),
         }
     }
 
-    /// Runs a command on keys. The answer has the types of RESP3.
-    pub(crate) async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+    /// Runs a command on keys. The reply has the types of RESP3.
+    pub(crate) async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Reply> {
         self.check_size(Counting::Counted, command)?;
         self.put_as(Counting::Uncounted, &["HELLO", "3"]);
         self.put(command);
         self.put_as(Counting::Uncounted, &["HELLO", "2"]);
         self.send().await?;
-        self.answer().await?;
-        let answer = self.answer_within(self.bounds.values()).await?;
-        self.answer().await?;
-        self.outcome(command, answer)
+        self.reply().await?;
+        let reply = self.reply_within(self.bounds.values()).await?;
+        self.reply().await?;
+        self.outcome(command, reply)
     }
 
     /// Reads the value of a key and its expiry.
@@ -253,19 +253,19 @@ impl Session {
         counting: Counting,
         key: &[u8],
     ) -> Outcome<Option<(Vec<u8>, Expiry)>> {
-        let answer = self.run_as(counting, &[b"GETTTL", key]).await?;
-        let parts = match answer {
-            Answer::Null => return Ok(None),
-            Answer::Array(parts) => parts,
+        let reply = self.run_as(counting, &[b"GETTTL", key]).await?;
+        let parts = match reply {
+            Reply::Null => return Ok(None),
+            Reply::Array(parts) => parts,
             other => return Err(unexpected(&other)),
         };
-        match <[Answer; 2]>::try_from(parts) {
-            Ok([Answer::Bulk(value), Answer::Integer(-1)]) => Ok(Some((value, Expiry::Never))),
-            Ok([Answer::Bulk(value), Answer::Integer(left @ 0..)]) => {
+        match <[Reply; 2]>::try_from(parts) {
+            Ok([Reply::Bulk(value), Reply::Integer(-1)]) => Ok(Some((value, Expiry::Never))),
+            Ok([Reply::Bulk(value), Reply::Integer(left @ 0..)]) => {
                 Ok(Some((value, Expiry::After(Duration::from_millis(left.cast_unsigned())))))
             }
-            Ok(other) => Err(unexpected(&Answer::Array(other.into()))),
-            Err(other) => Err(unexpected(&Answer::Array(other))),
+            Ok(other) => Err(unexpected(&Reply::Array(other.into()))),
+            Err(other) => Err(unexpected(&Reply::Array(other))),
         }
     }
 
@@ -283,23 +283,23 @@ impl Session {
 
     /// Deletes a key. Returns whether it existed.
     pub(crate) async fn delete(&mut self, key: &[u8]) -> Outcome<bool> {
-        self.run(&[b"DEL", key]).await.and_then(|answer| flag(&answer))
+        self.run(&[b"DEL", key]).await.and_then(|reply| flag(&reply))
     }
 
     /// Sets the expiry of a key. Returns whether the key exists.
     pub(crate) async fn expire(&mut self, key: &[u8], span: Duration) -> Outcome<bool> {
         let span = span.as_millis().to_string();
-        self.run(&[b"PEXPIRE", key, span.as_bytes()]).await.and_then(|answer| flag(&answer))
+        self.run(&[b"PEXPIRE", key, span.as_bytes()]).await.and_then(|reply| flag(&reply))
     }
 
     /// Removes the expiry of a key. Returns whether the key exists.
     pub(crate) async fn persist(&mut self, key: &[u8]) -> Outcome<bool> {
         // PERSIST does nothing for a missing key or one without expiry. EXISTS tells them apart.
-        let done = self.run(&[b"PERSIST", key]).await.and_then(|answer| flag(&answer))?;
+        let done = self.run(&[b"PERSIST", key]).await.and_then(|reply| flag(&reply))?;
         if done {
             return Ok(true);
         }
-        self.run_uncounted(&[b"EXISTS", key]).await.and_then(|answer| flag(&answer))
+        self.run_uncounted(&[b"EXISTS", key]).await.and_then(|reply| flag(&reply))
     }
 
     /// Reads about `count` keys from a cursor on, or the last page.
@@ -314,19 +314,19 @@ impl Session {
         self.scan_steps(counting, cursor, pattern, count, u64::MAX).await
     }
 
-    /// Like [`Session::scan_page`], but ends after `most_steps`, even with an empty page.
+    /// Like [`Session::scan_page`], but ends after `max_steps`, even with an empty page.
     pub(crate) async fn scan_steps(
         &mut self,
         mut counting: Counting,
         cursor: u64,
         pattern: &[u8],
         count: u64,
-        most_steps: u64,
+        max_steps: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
         let mut cursor = cursor;
         let mut found = Vec::new();
         let mut bytes = 0;
-        for _ in 0..most_steps {
+        for _ in 0..max_steps {
             let (next, more) = self.scan(counting, cursor, pattern, count).await?;
             bytes += more.iter().map(Vec::len).sum::<usize>();
             found.extend(more);
@@ -352,30 +352,30 @@ impl Session {
         let count = count.to_string();
         let command: [&[u8]; 6] =
             [b"SCAN", cursor.as_bytes(), b"MATCH", pattern, b"COUNT", count.as_bytes()];
-        let answer = self.run_as(counting, &command).await?;
-        let Answer::Array(parts) = &answer else { return Err(unexpected(&answer)) };
-        let [Answer::Bulk(next), Answer::Array(found)] = parts.as_slice() else {
-            return Err(unexpected(&answer));
+        let reply = self.run_as(counting, &command).await?;
+        let Reply::Array(parts) = &reply else { return Err(unexpected(&reply)) };
+        let [Reply::Bulk(next), Reply::Array(found)] = parts.as_slice() else {
+            return Err(unexpected(&reply));
         };
         let next = std::str::from_utf8(next).ok().and_then(|text| text.parse().ok());
-        let key = |answer: &Answer| match answer {
-            Answer::Bulk(key) => Some(key.clone()),
+        let key = |reply: &Reply| match reply {
+            Reply::Bulk(key) => Some(key.clone()),
             _ => None,
         };
         let found: Option<Vec<_>> = found.iter().map(key).collect();
-        next.zip(found).ok_or_else(|| unexpected(&answer))
+        next.zip(found).ok_or_else(|| unexpected(&reply))
     }
 }
 
-fn flag(answer: &Answer) -> Outcome<bool> {
-    match answer {
-        Answer::Integer(count) => Ok(*count > 0),
+fn flag(reply: &Reply) -> Outcome<bool> {
+    match reply {
+        Reply::Integer(count) => Ok(*count > 0),
         other => Err(unexpected(other)),
     }
 }
 
-pub(crate) fn unexpected(answer: &Answer) -> CommandError {
-    CommandError::Uncertain(format!("UNKNOWN unexpected answer of the node: {answer:?}"))
+pub(crate) fn unexpected(reply: &Reply) -> CommandError {
+    CommandError::Uncertain(format!("UNKNOWN unexpected answer of the node: {reply:?}"))
 }
 
 /// Refuses commands that do not fit into one request: those that wait or subscribe, and those that
@@ -397,7 +397,7 @@ pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
     };
     let is_of_keys = |spec: &Spec| may_join(spec) || spec.categories & category::SEARCH != 0;
     let fits = |spec: &Spec| is_of_keys(spec) && !waits(spec) && spec.name != "watch";
-    // The engine refuses unknown commands, but would take a prefix for that of the door.
+    // The engine refuses unknown commands, but would take a prefix for that of the listener.
     let has_name = args.get(0).is_some_and(|word| Counting::of_prefix(word).is_none());
     if !has_name || resolve(&args).is_ok_and(|spec| !fits(spec)) {
         return Err(CommandError::Invalid(DOES_NOT_FIT.to_owned()));

@@ -1,10 +1,10 @@
-//! Range queries, for the doors that have their own form of bounds.
+//! Range queries, for the listeners that have their own form of bounds.
 
 use std::ops::Bound;
 
 use super::Session;
 use super::commands::{Outcome, unexpected};
-use crate::answer::Answer;
+use crate::reply::Reply;
 
 const DEFAULT_LIMIT: u32 = 100;
 
@@ -31,10 +31,10 @@ impl Session {
         let max = word(range.max, b"+");
         let count = limit.to_string();
         let command: [&[u8]; 5] = [b"KEYRANGE", &min, &max, b"LIMIT", count.as_bytes()];
-        let answer = self.run(&command).await?;
-        let Answer::Array(names) = answer else { return Err(unexpected(&answer)) };
+        let reply = self.run(&command).await?;
+        let Reply::Array(names) = reply else { return Err(unexpected(&reply)) };
         let key = |name| match name {
-            Answer::Bulk(key) => Ok(key),
+            Reply::Bulk(key) => Ok(key),
             other => Err(unexpected(&other)),
         };
         let keys: Vec<_> = names.into_iter().map(key).collect::<Outcome<_>>()?;

@@ -1,13 +1,14 @@
-//! Sessions of the doors with the engines.
+//! Sessions of the listeners with the engines.
 //!
-//! Each client of a door becomes a client of an engine, but through a pipe instead of a socket. So
-//! all doors have the guarantees of the Redis port.
+//! Each client of a listener becomes a client of an engine, but through a pipe instead of a socket.
+//! So all listeners have the guarantees of the Redis port.
 //!
 //! A request of a user counts once in the statistics, as its first command. All other commands are
 //! sent as [`Counting::Uncounted`].
 
 mod commands;
 mod key_range;
+pub mod value;
 mod watch;
 
 use std::future::poll_fn;
@@ -28,12 +29,12 @@ pub(crate) use commands::{Expiry, starts_with};
 pub(crate) use key_range::KeyRange;
 pub(crate) use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
-use crate::answer::{Answer, put_command};
 use crate::bounds::Bounds;
 use crate::inbox::{Inbox, Note, Pipe};
 use crate::memory::{Claim, MODEST_BYTES, Meter, Need};
+use crate::reply::{Reply, put_command};
 
-/// Capacity of a pipe for commands. A door has claimed their memory with its request.
+/// Capacity of a pipe for commands. A listener has claimed their memory with its request.
 const COMMAND_BYTES: usize = 256 << 10;
 /// The same for replies, without a claim.
 const REPLY_BYTES: usize = 16 << 10;
@@ -46,16 +47,16 @@ pub(crate) struct LocalClients {
     bounds: Bounds,
 }
 
-/// A session of one client: commands and their answers.
+/// A session of one client: commands and their replies.
 ///
-/// If a call is cancelled or its answer is missing, the next answer belongs to an older command.
+/// If a call is cancelled or its reply is missing, the next reply belongs to an older command.
 /// The session is then unusable.
 #[derive(Debug)]
 pub(crate) struct Session {
     pipe: Pipe,
     commands: Vec<u8>,
     arrived: Vec<u8>,
-    /// The arrived bytes of answers that were returned.
+    /// The arrived bytes of replies that were returned.
     used: usize,
     /// Answers that have not arrived yet.
     pending: usize,
@@ -64,7 +65,7 @@ pub(crate) struct Session {
     bounds: Bounds,
     /// Whether its client is known to need no further login.
     admitted: bool,
-    /// While it serves a request of a door: the claim of the response, and the bytes of its
+    /// While it serves a request of a listener: the claim of the response, and the bytes of its
     /// replies.
     response: Option<(Claim, usize)>,
 }
@@ -149,10 +150,10 @@ impl Session {
     }
 
     /// Runs a command. After an error its outcome is unknown.
-    pub(crate) async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
+    pub(crate) async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Reply> {
         self.put(command);
         self.send().await?;
-        self.answer().await
+        self.reply().await
     }
 
     /// Sets the acknowledgement level of later writes; `None`: that of the keyspace.
@@ -177,7 +178,7 @@ impl Session {
         self.put(&words.collect::<Vec<_>>());
     }
 
-    /// Sends the batch. The caller must read its answers before it sends many more commands.
+    /// Sends the batch. The caller must read its replies before it sends many more commands.
     pub(crate) async fn send(&mut self) -> io::Result<()> {
         self.pipe.write_all(&self.commands).await?;
         self.commands.clear();
@@ -187,14 +188,14 @@ impl Session {
         Ok(())
     }
 
-    /// Reads the next answer.
-    pub(crate) async fn answer(&mut self) -> io::Result<Answer> {
-        let answer = self.answer_within(usize::MAX).await?;
-        Ok(answer.expect("no answer has more values"))
+    /// Reads the next reply.
+    pub(crate) async fn reply(&mut self) -> io::Result<Reply> {
+        let reply = self.reply_within(usize::MAX).await?;
+        Ok(reply.expect("no answer has more values"))
     }
 
-    /// Reads the next answer. `None` if it has more than `most` values.
-    async fn answer_within(&mut self, most: usize) -> io::Result<Option<Answer>> {
+    /// Reads the next reply. `None` if it has more than `max` values.
+    async fn reply_within(&mut self, max: usize) -> io::Result<Option<Reply>> {
         let mut extent = Extent::default();
         let used = loop {
             match extent.advance(&self.arrived[self.used..]) {
@@ -204,7 +205,7 @@ impl Session {
             }
         };
         let bytes = &self.arrived[self.used..];
-        let answer = if extent.values() > most { None } else { Answer::parse(bytes)? };
+        let reply = if extent.values() > max { None } else { Reply::parse(bytes)? };
         self.pending -= 1;
         if let Some((_, bytes)) = &mut self.response {
             *bytes += used;
@@ -214,7 +215,7 @@ impl Session {
         if self.arrived.len() - self.used <= MODEST_BYTES {
             self.drop_used();
         }
-        Ok(answer.map(|(answer, _)| answer))
+        Ok(reply.map(|(reply, _)| reply))
     }
 
     /// Reads more bytes of replies.
@@ -266,12 +267,12 @@ impl Session {
         self.bounds
     }
 
-    /// Whether all answers have arrived, so that the next one belongs to the next command.
+    /// Whether all replies have arrived, so that the next one belongs to the next command.
     pub(crate) fn is_in_step(&self) -> bool {
         self.pending == 0
     }
 
-    /// Whether the engine still has this session open. All answers must have arrived.
+    /// Whether the engine still has this session open. All replies must have arrived.
     pub(crate) fn is_open(&mut self) -> bool {
         let mut byte = [0];
         let mut buffer = ReadBuf::new(&mut byte);

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Session;
 use super::commands::{CommandError, Outcome, starts_with, unexpected};
-use crate::answer::Answer;
+use crate::reply::Reply;
 use crate::status::NodeStatus;
 
 /// Time between two requests to partitions without a replica here, and to those that could not
@@ -169,7 +169,7 @@ impl Watch {
                     one.here = !one.here;
                     one.more = true;
                 }
-                if status.has_eventual_doors() {
+                if status.has_eventual_listeners() {
                     // No change would come any more. The next request gets the refusal.
                     for one in partitions.iter_mut() {
                         one.more = true;
@@ -189,7 +189,7 @@ impl Watch {
             if partitions.iter().any(WatchedPartition::is_polled) {
                 let _ = timeout(*next_poll - now, changes.changed()).await;
             } else {
-                // The status outlives the doors.
+                // The status outlives the listeners.
                 let _ = changes.changed().await;
             }
         }
@@ -212,8 +212,8 @@ impl Watch {
             session.send().await?;
             let mut failed = None;
             for one in some {
-                // All answers must be read, or the session becomes unusable.
-                match one.take_answer(session.answer().await?, update) {
+                // All replies must be read, or the session becomes unusable.
+                match one.take_reply(session.reply().await?, update) {
                     Ok(()) | Err(CommandError::Unavailable(_)) => (),
                     Err(error) => failed = Some(error),
                 }
@@ -244,20 +244,20 @@ impl WatchedPartition {
         self.more || !self.is_polled() && status.last_change(self.partition) > delivered
     }
 
-    fn take_answer(&mut self, answer: Answer, update: &mut Update) -> Outcome<()> {
+    fn take_reply(&mut self, reply: Reply, update: &mut Update) -> Outcome<()> {
         self.more = false;
-        self.refused = matches!(answer, Answer::Error(_));
-        if let Answer::Error(error) = answer {
+        self.refused = matches!(reply, Reply::Error(_));
+        if let Reply::Error(error) = reply {
             return Err(CommandError::of(error));
         }
-        let Answer::Array(parts) = &answer else { return Err(unexpected(&answer)) };
-        let [Answer::Integer(place), Answer::Array(changes)] = parts.as_slice() else {
-            return Err(unexpected(&answer));
+        let Reply::Array(parts) = &reply else { return Err(unexpected(&reply)) };
+        let [Reply::Integer(place), Reply::Array(changes)] = parts.as_slice() else {
+            return Err(unexpected(&reply));
         };
         let place = place.cast_unsigned();
         self.more = !changes.is_empty();
         for change in changes {
-            let change = change_of(self.partition, change).ok_or_else(|| unexpected(&answer))?;
+            let change = change_of(self.partition, change).ok_or_else(|| unexpected(&reply))?;
             update.changes.push(change);
         }
         if self.place.replace(place) != Some(place) {
@@ -267,20 +267,15 @@ impl WatchedPartition {
     }
 }
 
-fn change_of(partition: PartitionId, answer: &Answer) -> Option<KeyChange> {
-    let Answer::Array(parts) = answer else { return None };
-    let [
-        Answer::Integer(place),
-        Answer::Bulk(kind),
-        Answer::Bulk(key),
-        value,
-        Answer::Integer(ends),
-    ] = parts.as_slice()
+fn change_of(partition: PartitionId, reply: &Reply) -> Option<KeyChange> {
+    let Reply::Array(parts) = reply else { return None };
+    let [Reply::Integer(place), Reply::Bulk(kind), Reply::Bulk(key), value, Reply::Integer(ends)] =
+        parts.as_slice()
     else {
         return None;
     };
     let value = match value {
-        Answer::Bulk(value) => Some(value.clone()),
+        Reply::Bulk(value) => Some(value.clone()),
         _ => None,
     };
     let kind = match kind.as_slice() {
@@ -324,7 +319,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
     const REPLICA: NodeId = NodeId(1);
     const STRANGER: NodeId = NodeId(4);
 
@@ -338,16 +333,16 @@ mod tests {
     fn idle_watch(node: NodeId) -> Watch {
         let status = Arc::new(NodeStatus::new(node, Ring::of_equals(&placement()), 1));
         let mut watch = Watch::new(&status, &WatchedKeys::Key(b"k".to_vec()), &[]).unwrap();
-        answer(&mut watch, no_changes()).unwrap();
+        reply(&mut watch, no_changes()).unwrap();
         watch
     }
 
-    fn no_changes() -> Answer {
-        Answer::Array(vec![Answer::Integer(7), Answer::Array(Vec::new())])
+    fn no_changes() -> Reply {
+        Reply::Array(vec![Reply::Integer(7), Reply::Array(Vec::new())])
     }
 
-    fn answer(watch: &mut Watch, answer: Answer) -> Outcome<()> {
-        watch.partitions[0].take_answer(answer, &mut Update::default())
+    fn reply(watch: &mut Watch, reply: Reply) -> Outcome<()> {
+        watch.partitions[0].take_reply(reply, &mut Update::default())
     }
 
     #[tokio::test]
@@ -363,7 +358,7 @@ mod tests {
         };
         tokio::select! {
             biased;
-            _ = timeout(PATIENCE, writes) => panic!("the watch never asks"),
+            _ = timeout(TIMEOUT, writes) => panic!("the watch never asks"),
             () = watch.wait() => assert!(watch.partitions[0].more),
         }
     }
@@ -373,13 +368,13 @@ mod tests {
         let begun = Instant::now();
         let mut watch = idle_watch(REPLICA);
         for _ in 0..3 {
-            let refused = answer(&mut watch, Answer::Error("TRYAGAIN no room".to_owned()));
+            let refused = reply(&mut watch, Reply::Error("TRYAGAIN no room".to_owned()));
             assert!(matches!(refused, Err(CommandError::Unavailable(_))));
-            timeout(PATIENCE, watch.wait()).await.expect("it asks again without a new change");
+            timeout(TIMEOUT, watch.wait()).await.expect("it asks again without a new change");
         }
         assert!(begun.elapsed() >= 2 * POLL_EVERY);
 
-        answer(&mut watch, no_changes()).unwrap();
+        reply(&mut watch, no_changes()).unwrap();
         assert!(timeout(2 * POLL_EVERY, watch.wait()).await.is_err(), "the polling ends");
     }
 

@@ -10,7 +10,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Bytes of waiting lines: about 10,000 lines. Further ones are lost.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// The destination of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl Queue {
     /// Adds a line, or counts it as lost. Never waits for the writer.
     pub(super) fn push(&self, sink: Sink, line: &[u8]) {
         let mut state = self.lock();
-        if state.bytes + line.len() > MOST_BYTES {
+        if state.bytes + line.len() > MAX_BYTES {
             state.lost += 1;
             return;
         }
@@ -124,9 +124,9 @@ impl Queue {
         }
     }
 
-    /// Waits until all lines are written or lost, but no longer than `patience`.
-    pub(super) fn flush(&self, patience: Duration) {
-        drop(self.emptied.wait_timeout_while(self.lock(), patience, |state| state.bytes > 0));
+    /// Waits until all lines are written or lost, but no longer than `timeout`.
+    pub(super) fn flush(&self, timeout: Duration) {
+        drop(self.emptied.wait_timeout_while(self.lock(), timeout, |state| state.bytes > 0));
     }
 
     /// The number of lines that were lost so far.
@@ -147,7 +147,7 @@ mod tests {
     fn lines_without_room_and_failed_ones_are_counted_and_mentioned_once() {
         let queue = Queue::new();
         for letter in *b"abcde" {
-            queue.push(Sink::Error, &vec![letter; MOST_BYTES / 3]);
+            queue.push(Sink::Error, &vec![letter; MAX_BYTES / 3]);
         }
         assert_eq!(queue.lost(), 2, "three lines fit");
         let mut written = Vec::new();

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// Time between two lines of a kind, after its burst.
 const APART: Duration = Duration::from_secs(10);
 /// The log counts this many kinds separately. After that, new kinds of one site share a count.
-const MOST_KINDS: usize = 16_384;
+const MAX_KINDS: usize = 16_384;
 
 /// The lines that count as repeats of each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +66,7 @@ impl<L> Repeats<L> {
             self.kinds.retain(|_, rate| rate.waiting.is_some() || rate.rested_at > now);
             self.pruned_at = Some(now);
         }
-        if self.kinds.len() >= MOST_KINDS && !self.kinds.contains_key(&kind) {
+        if self.kinds.len() >= MAX_KINDS && !self.kinds.contains_key(&kind) {
             kind.subject = 0;
         }
         let rate = self.kinds.entry(kind).or_insert(Rate { rested_at: now, waiting: None });
@@ -147,9 +147,9 @@ mod tests {
     fn subjects_have_their_own_bursts_while_there_is_room() {
         let mut repeats = Repeats::new();
         let now = Instant::now();
-        let subjects = 1..=MOST_KINDS as u64 + 100;
+        let subjects = 1..=MAX_KINDS as u64 + 100;
         let verdicts = subjects.map(|subject| repeats.judge(Kind { subject, ..KIND }, (), now));
-        assert_eq!(verdicts.filter(|it| *it == Verdict::Write(())).count(), MOST_KINDS + 2);
+        assert_eq!(verdicts.filter(|it| *it == Verdict::Write(())).count(), MAX_KINDS + 2);
         assert_eq!(repeats.take_all(), [Summary { line: (), others: 97 }]);
         repeats.judge(KIND, (), now + 2 * APART);
         assert_eq!(repeats.kinds.len(), 1, "kinds that have rested are forgotten");

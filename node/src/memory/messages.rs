@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::lock;
 
 /// A copy of a smaller message for each engine costs less than the search for it.
-const LEAST_BYTES: usize = 256 << 10;
+const MIN_BYTES: usize = 256 << 10;
 
 type Message = Arc<Vec<u8>>;
 
@@ -48,7 +48,7 @@ impl Messages {
 impl Search<'_> {
     /// Replaces an engine's copy of a message by the one that the node keeps.
     pub(crate) fn replace(&mut self, message: &mut Message) {
-        if message.len() < LEAST_BYTES {
+        if message.len() < MIN_BYTES {
             return;
         }
         let at = self.found.iter().position(|(own, _)| Arc::ptr_eq(own, message));
@@ -68,7 +68,7 @@ mod tests {
     fn engines_keep_one_copy_of_equal_messages() {
         let messages = Messages::default();
         let [first, equal, other] = [1, 1, 2].map(|byte| {
-            let mut message = Arc::new(vec![byte; LEAST_BYTES]);
+            let mut message = Arc::new(vec![byte; MIN_BYTES]);
             messages.search().replace(&mut message);
             message
         });

@@ -177,7 +177,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     ) -> Poll<io::Result<()>> {
         let Self { stream, meter } = self.get_mut();
         let state = &mut *lock(&meter.state);
-        let most = match state.received {
+        let max = match state.received {
             received @ ..MODEST_BYTES => {
                 // The pool may have granted a wish of an earlier request.
                 state.input.set(received);
@@ -185,10 +185,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
             }
             received => received.min(READ_BYTES),
         };
-        let most = most.min(buffer.remaining());
-        ready!(state.input.poll_grow(weight(state.received + most), Need::Part, context.waker()));
-        let room = buffer.initialize_unfilled_to(most);
-        let count = ready!(crate::net::poll_read(stream, context, room))?;
+        let max = max.min(buffer.remaining());
+        ready!(state.input.poll_grow(weight(state.received + max), Need::Part, context.waker()));
+        let headroom = buffer.initialize_unfilled_to(max);
+        let count = ready!(crate::net::poll_read(stream, context, headroom))?;
         buffer.advance(count);
         state.received += count;
         meter.owner.note_progress(count);

@@ -1,4 +1,5 @@
-//! The node's part of the memory budget: the shares of its own buffers, and the sum of all books.
+//! The node's part of the memory budget: the shares of its own buffers, and the sum of all
+//! accounts.
 
 mod messages;
 mod meter;
@@ -15,7 +16,7 @@ use driftless_core::budget::{Budget, Held, Holder, Report};
 pub(crate) use messages::Messages;
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
-pub(crate) use recovery::{KeyRoom, LargeReplay};
+pub(crate) use recovery::{KeyHeadroom, LargeReplay};
 pub(crate) use watch::HeapWatch;
 
 /// The process has this much memory for each connection at a port for HTTP, gRPC or lines. The
@@ -41,10 +42,10 @@ impl Memory {
     pub(crate) fn new(budget: Budget, engines: usize, request_bytes: usize) -> Self {
         let share = budget.share(Holder::Input);
         // The concurrent requests of a gRPC connection have one claim, so that needs a bound.
-        let most = share.saturating_add(meter::COPIES * request_bytes);
+        let max = share.saturating_add(meter::COPIES * request_bytes);
         Self {
             budget,
-            input: Pool::new(share, most),
+            input: Pool::new(share, max),
             responses: Pool::new(budget.share(Holder::Responses), usize::MAX),
             client_limit: AtomicU64::new(0),
             engines: Mutex::new(vec![<_>::default(); engines]),
@@ -52,16 +53,16 @@ impl Memory {
     }
 
     /// The most connections at a port for HTTP, gRPC or lines, if the process has a limit.
-    pub(crate) fn most_connections(&self) -> Option<usize> {
+    pub(crate) fn max_connections(&self) -> Option<usize> {
         self.budget.process().map(|bytes| bytes / PROCESS_BYTES_A_CONNECTION)
     }
 
     /// Applies `maxmemory-clients`; 0: the shares of the budget.
     pub(crate) fn limit_clients(&self, bytes: u64) {
         self.client_limit.store(bytes, Ordering::Relaxed);
-        let most = usize::try_from(bytes).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
+        let max = usize::try_from(bytes).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
         for (holder, pool) in self.pools() {
-            pool.set_share(self.budget.share(holder).min(most));
+            pool.set_share(self.budget.share(holder).min(max));
         }
     }
 
@@ -70,7 +71,7 @@ impl Memory {
         self.client_limit.load(Ordering::Relaxed)
     }
 
-    /// Takes the books of an engine.
+    /// Takes the accounts of an engine.
     pub(crate) fn note_engine(&self, engine: EngineId, held: Held, evicted_clients: u64) {
         lock(&self.engines)[usize::from(engine.0)] = (held, evicted_clients);
     }

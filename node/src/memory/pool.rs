@@ -22,12 +22,12 @@ pub(crate) const MODEST_BYTES: usize = 4 << 10;
 const SMALL_BYTES: usize = 128 << 10;
 /// Time between two searches for stalled clients.
 pub(super) const TICK: Duration = Duration::from_millis(250);
-/// A client has stalled unless it sends or reads this many bytes within the patience.
+/// A client has stalled unless it sends or reads this many bytes within the timeout.
 const PROGRESS_BYTES: usize = 16 << 10;
-/// That patience in ticks: usually, while a crowd waits, and after `CLIENT NO-EVICT ON`.
-const PATIENCE: u32 = 8;
-const CROWDED_PATIENCE: u32 = 4;
-const PROTECTED_PATIENCE: u32 = 80;
+/// That timeout in ticks: usually, while a crowd waits, and after `CLIENT NO-EVICT ON`.
+const STALL_TICKS: u32 = 8;
+const CROWDED_STALL_TICKS: u32 = 4;
+const PROTECTED_STALL_TICKS: u32 = 80;
 const CROWD: usize = 16;
 
 /// What a claim grows for.
@@ -101,7 +101,7 @@ pub(crate) struct Pool {
 struct State {
     share: usize,
     /// The largest overdraft.
-    most: usize,
+    max: usize,
     held: usize,
     entries: Slab<Entry>,
     /// The entries with a wish, oldest first.
@@ -125,8 +125,8 @@ struct Entry {
 }
 
 impl Pool {
-    pub(crate) fn new(share: usize, most: usize) -> Arc<Self> {
-        let state = Mutex::new(State { share, most, ..State::default() });
+    pub(crate) fn new(share: usize, max: usize) -> Arc<Self> {
+        let state = Mutex::new(State { share, max, ..State::default() });
         Arc::new(Self { is_tight: false.into(), state })
     }
 
@@ -180,7 +180,7 @@ impl State {
     }
 
     fn may_overdraw(&self, bytes: usize, need: Need) -> bool {
-        need != Need::Ahead && bytes <= self.most
+        need != Need::Ahead && bytes <= self.max
     }
 
     fn put(&mut self, id: usize, bytes: usize) {
@@ -233,13 +233,14 @@ impl State {
 
     /// Returns the number of evicted clients. Their claims end when their tasks have closed them.
     fn evict_stalled(&mut self) -> u64 {
-        let patience = if self.waiting.len() < CROWD { PATIENCE } else { CROWDED_PATIENCE };
+        let stall_ticks =
+            if self.waiting.len() < CROWD { STALL_TICKS } else { CROWDED_STALL_TICKS };
         let mut stalled = Vec::new();
         let mut wanted = 0_usize;
         for (id, entry) in &mut self.entries {
             let wish = entry.wish.as_ref().map(|it| (it.0, it.1));
             wanted += wish.map_or(0, |(bytes, _)| bytes.saturating_sub(entry.bytes));
-            let is_in_line = wish.is_some_and(|it| it.1 != Need::Ahead && it.0 <= self.most);
+            let is_in_line = wish.is_some_and(|it| it.1 != Need::Ahead && it.0 <= self.max);
             let moved = entry.owner.moved.load(Relaxed);
             let (before, ticks) = entry.progress;
             let goes_on = moved.wrapping_sub(before) >= PROGRESS_BYTES;
@@ -251,7 +252,7 @@ impl State {
                 entry.owner.wake();
             }
             let is_protected = entry.owner.is_protected.load(Relaxed);
-            if entry.progress.1 >= if is_protected { PROTECTED_PATIENCE } else { patience } {
+            if entry.progress.1 >= if is_protected { PROTECTED_STALL_TICKS } else { stall_ticks } {
                 stalled.push((!is_protected, entry.bytes, id));
             }
         }
@@ -410,7 +411,7 @@ mod tests {
         claims[2].owner().protect(true);
         for waits in [false, true] {
             assert_eq!(grows(&mut claims[4], if waits { 9 * MB } else { 1 }), !waits);
-            for _ in 0..PATIENCE {
+            for _ in 0..STALL_TICKS {
                 claims[3].owner().note_progress(PROGRESS_BYTES);
                 for claim in &claims {
                     claim.owner().note_polled();

@@ -19,7 +19,7 @@ const BESIDE_KEYS: usize = 88 << 20;
 
 /// The room for the keys of one engine.
 #[derive(Debug)]
-pub(crate) struct KeyRoom<'a> {
+pub(crate) struct KeyHeadroom<'a> {
     /// The bytes that the keys of the node may take in any case.
     granted: usize,
     engines: usize,
@@ -28,11 +28,11 @@ pub(crate) struct KeyRoom<'a> {
     own: usize,
     bound: Option<Bound>,
     watch: HeapWatch,
-    /// More unbooked bytes than these call for a defragmentation.
+    /// More unaccounted bytes than these call for a defragmentation.
     tolerated: usize,
 }
 
-impl<'a> KeyRoom<'a> {
+impl<'a> KeyHeadroom<'a> {
     /// A recorded recovery must not defragment, because its replay would not.
     pub(crate) fn new(
         process: usize,
@@ -56,15 +56,15 @@ impl<'a> KeyRoom<'a> {
         self.all.load(Relaxed) - self.own
     }
 
-    /// Sets the limit for the next piece of a file.
+    /// Sets the limit for the next chunk of a file.
     pub(crate) fn review(&mut self, recovery: &mut Recovery) {
         let before = std::mem::replace(&mut self.own, recovery.key_bytes());
         self.all.fetch_add(self.own.wrapping_sub(before), Relaxed);
         let mut heap = self.measure();
-        if heap.is_some_and(|it| it.room() == 0 && it.unbooked() > self.tolerated) {
+        if heap.is_some_and(|it| it.headroom() == 0 && it.unaccounted() > self.tolerated) {
             recovery.defragment();
             heap = self.measure();
-            self.tolerated = heap.map_or(0, |it| it.unbooked() + it.margin());
+            self.tolerated = heap.map_or(0, |it| it.unaccounted() + it.margin());
         }
         let free = heap.map_or(0, |it| it.limit.saturating_sub(it.held + it.reserve() / 4));
         let granted = self.granted.saturating_sub(self.others());
@@ -72,8 +72,8 @@ impl<'a> KeyRoom<'a> {
     }
 
     fn measure(&mut self) -> Option<Heap> {
-        let booked = Held::default().with(Holder::Keys, self.all.load(Relaxed));
-        self.watch.measure_now(self.bound?, booked)
+        let accounted = Held::default().with(Holder::Keys, self.all.load(Relaxed));
+        self.watch.measure_now(self.bound?, accounted)
     }
 }
 

@@ -4,7 +4,7 @@ use driftless_core::budget::{Heap, Held};
 use driftless_core::{Instant, Span};
 
 use crate::system::Bound;
-use crate::usage::held_bytes;
+use crate::system::usage::held_bytes;
 
 /// A process grows by at most about this many bytes in a millisecond.
 const FASTEST_GROWTH: usize = 2 << 20;
@@ -28,26 +28,26 @@ impl HeapWatch {
     }
 
     /// Measures if that is due.
-    pub(crate) fn measure(&mut self, now: Instant, bound: Bound, booked: Held) -> Option<Heap> {
+    pub(crate) fn measure(&mut self, now: Instant, bound: Bound, accounted: Held) -> Option<Heap> {
         if now < self.due {
             return None;
         }
         let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
         let begun = std::time::Instant::now();
-        let heap = self.measure_now(bound, booked);
+        let heap = self.measure_now(bound, accounted);
         // Without a file left to open, the engine keeps the last result.
-        let room = heap.map_or(usize::MAX, |heap| heap.room());
-        let pause = Span::millis((room / FASTEST_GROWTH).clamp(APART_MS.0, APART_MS.1) as u64);
+        let headroom = heap.map_or(usize::MAX, |heap| heap.headroom());
+        let pause = Span::millis((headroom / FASTEST_GROWTH).clamp(APART_MS.0, APART_MS.1) as u64);
         let cost = Span((TIME_PART * begun.elapsed()).as_nanos() as u64);
         // A busy machine makes a measurement look costly, so a small process does not rely on it.
-        let most = Span::millis((limit / 32 / FASTEST_GROWTH) as u64);
-        self.due = now.plus(pause.max(cost.min(most)));
+        let max = Span::millis((limit / 32 / FASTEST_GROWTH) as u64);
+        self.due = now.plus(pause.max(cost.min(max)));
         let heap = heap?;
         if heap.is_critical() {
             tracing::warn!(
                 limit,
                 held = heap.held,
-                unbooked = heap.unbooked(),
+                unaccounted = heap.unaccounted(),
                 others = tracing::field::Empty,
                 "is nearly out of memory: admits only small commands, and closes the largest clients"
             );
@@ -56,14 +56,15 @@ impl HeapWatch {
     }
 
     /// Measures at once. A short heap first returns its free pages.
-    pub(crate) fn measure_now(&mut self, bound: Bound, booked: Held) -> Option<Heap> {
+    pub(crate) fn measure_now(&mut self, bound: Bound, accounted: Held) -> Option<Heap> {
         let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
-        let measure = |settles| Some(Heap::new(limit, held_bytes(bound.counts, settles)?, booked));
+        let measure =
+            |settles| Some(Heap::new(limit, held_bytes(bound.counts, settles)?, accounted));
         let mut heap = measure(self.was_short)?;
-        if !self.was_short && heap.room() == 0 {
+        if !self.was_short && heap.headroom() == 0 {
             heap = measure(true)?;
         }
-        self.was_short = heap.room() == 0;
+        self.was_short = heap.headroom() == 0;
         Some(heap)
     }
 }

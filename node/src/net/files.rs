@@ -2,7 +2,7 @@
 //! log, and is cut off if it cannot connect to other nodes.
 //!
 //! The system gives each new file the lowest free number, and no number reaches the limit. So it is
-//! enough to refuse connections with the highest numbers, and no door has to count.
+//! enough to refuse connections with the highest numbers, and no listener has to count.
 //!
 //! **Invariant: no connection keeps a number that is reserved for the disk.**
 

@@ -1,8 +1,8 @@
 //! Ports that an outgoing connection holds by chance.
 //!
 //! Linux takes the local ports of outgoing connections from a range that includes the default port
-//! of gRPC. Connections of Driftless share their ports. Those of other programs do not, so a door
-//! may have to wait for its port.
+//! of gRPC. Connections of Driftless share their ports. Those of other programs do not, so a
+//! listener may have to wait for its port.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -29,9 +29,9 @@ pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     socket.connect(address).await
 }
 
-/// Binds the port of a door. If an outgoing connection keeps it, the door opens once that has
-/// ended. A port at which another program listens is an error.
-pub async fn bind_door(address: SocketAddr) -> io::Result<BoundPort> {
+/// Binds the port of a listener. If an outgoing connection keeps it, the listener opens once that
+/// has ended. A port at which another program listens is an error.
+pub async fn bind_listener(address: SocketAddr) -> io::Result<BoundPort> {
     let until = Instant::now() + AT_START;
     loop {
         match bind(address, false) {
@@ -76,6 +76,6 @@ async fn is_held_by_chance(mut address: SocketAddr) -> bool {
     if !ephemeral_ports().unwrap_or(USUAL_RANGE).contains(&address.port()) {
         return false;
     }
-    let answer = timeout(AT_START, dial(address)).await;
-    matches!(answer, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+    let reply = timeout(AT_START, dial(address)).await;
+    matches!(reply, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
 }

@@ -1,5 +1,5 @@
 //! The network, threads and signals, with one interface for the real system and for a simulation.
-//! Time comes from `tokio::time` and [`crate::clock`].
+//! Time comes from `tokio::time` and [`crate::system::clock`].
 
 #[cfg(not(madsim))]
 mod files;
@@ -28,7 +28,7 @@ pub(crate) use files::{has_file, lacks_files};
 #[cfg(not(madsim))]
 pub(crate) use files::{may_connect, may_keep, refused_connections, reserve_files};
 #[cfg(not(madsim))]
-pub use late::{bind_door, dial};
+pub use late::{bind_listener, dial};
 #[cfg(not(madsim))]
 pub use real::{BoundPort, Hangups, Listener, bind_ports, run_on_thread, stop_signal};
 #[cfg(not(madsim))]
@@ -44,7 +44,7 @@ pub use sim::{BoundPort, Hangups, Listener, bind_ports, run_on_thread, stop_sign
 #[cfg(madsim)]
 use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
-pub use sim::{bind_door, dial};
+pub use sim::{bind_listener, dial};
 #[cfg(madsim)]
 pub(crate) use sim::{
     buffered, has_file, lacks_files, limit_received, run_on_thread as run_on_small_thread,

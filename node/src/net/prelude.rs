@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 pub(crate) struct Prelude {
     /// Commands that set the connection up, and that have had their replies. The engine runs them
     /// first, and drops its own replies.
-    pub(crate) answered: Vec<u8>,
+    pub(crate) replied: Vec<u8>,
     /// For each of them, whether later commands rely on it. If such a command fails, the client
     /// gets its error, and nothing else runs.
     pub(crate) is_needed: VecDeque<bool>,
@@ -20,7 +20,7 @@ pub(crate) struct Prelude {
 impl Prelude {
     /// Adds a command that has had its reply.
     pub(crate) fn add(&mut self, command: &[u8], is_needed: bool) {
-        self.answered.extend_from_slice(command);
+        self.replied.extend_from_slice(command);
         self.is_needed.push_back(is_needed);
     }
 

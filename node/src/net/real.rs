@@ -26,7 +26,7 @@ const BACKLOG: i32 = 1_024;
 /// where subscribers share their messages.
 const UNSENT_BYTES: u32 = 64 << 10;
 
-/// Probes without an answer after which the system closes a connection.
+/// Probes without a reply after which the system closes a connection.
 const PROBES: u32 = 3;
 /// The longest time before the first probe that Linux accepts.
 const LONGEST_KEEPALIVE: Duration = Duration::from_secs(32_767);
@@ -153,8 +153,8 @@ impl Listener {
 }
 
 /// Prepares the connection of a client. After `keepalive` without a packet, the system probes the
-/// client's machine. As in Redis, it closes the connection if the same time passes without an
-/// answer.
+/// client's machine. As in Redis, it closes the connection if the same time passes without a
+/// reply.
 pub(crate) fn set_up_client(stream: &TcpStream, keepalive: Option<Duration>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     system::limit_unsent(stream.as_fd(), UNSENT_BYTES);

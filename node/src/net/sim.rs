@@ -44,13 +44,13 @@ pub(crate) struct Datagrams(UdpSocket);
 /// Binds an address once. Simulated ports cannot be shared, so the first engine accepts all
 /// connections.
 pub async fn bind_ports(address: SocketAddr, count: u8) -> io::Result<Vec<Option<BoundPort>>> {
-    let mut doors = vec![Some(bind_door(address).await?)];
-    doors.resize_with(count as usize, || None);
-    Ok(doors)
+    let mut listeners = vec![Some(bind_listener(address).await?)];
+    listeners.resize_with(count as usize, || None);
+    Ok(listeners)
 }
 
-/// Binds the port of a door.
-pub async fn bind_door(address: SocketAddr) -> io::Result<BoundPort> {
+/// Binds the port of a listener.
+pub async fn bind_listener(address: SocketAddr) -> io::Result<BoundPort> {
     TcpListener::bind(address).await.map(Arc::new).map(BoundPort)
 }
 

@@ -244,7 +244,7 @@ impl TlsStream {
                 read => return Poll::Ready(read),
             }
             ready!(self.poll_fill(context))?;
-            // TLS may have an answer of its own. It is sent now, or with the next write. That write
+            // TLS may have a reply of its own. It is sent now, or with the next write. That write
             // also reports a failure, which must not hide the bytes that have arrived.
             let _ = self.poll_drain(context);
         }

@@ -14,8 +14,9 @@ use crate::bounds::Bounds;
 use crate::error::NodeError;
 use crate::link::resolve_once;
 use crate::settings::{Own, Settings, Shared};
-use crate::status::{Announced, DoorPorts, Schedule, TlsUse};
-use crate::{clock, disk, gossip, net};
+use crate::status::{Announced, ListenerPorts, Schedule, TlsUse};
+use crate::system::clock;
+use crate::{disk, gossip, net};
 
 /// Each subscriber gets a copy of a smaller message: that costs little more than a reference.
 const SHARES_FROM: usize = 1 << 10;
@@ -116,17 +117,17 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
 
 /// What this node announces. Its HTTP port is for other nodes too, so that is never mapped.
 fn about(settings: &Settings) -> Vec<u8> {
-    let DoorPorts { clients, cluster, lines, http, grpc } = door_ports(settings);
+    let ListenerPorts { clients, cluster, lines, http, grpc } = listener_ports(settings);
     let inner = [clients, cluster, lines, grpc, settings.own.sentinel_port];
     let [clients, cluster, lines, grpc, sentinel] =
         inner.map(|it| settings.own.advertise_ports.outer(it));
     let name = settings.own.node_id.as_deref();
     let host = settings.own.advertise_name.as_deref();
-    let about = gossip::about(DoorPorts { clients, cluster, lines, http, grpc }, name, host);
+    let about = gossip::about(ListenerPorts { clients, cluster, lines, http, grpc }, name, host);
     let about = gossip::with_sentinel_port(about, sentinel);
     let about = gossip::with_machine_zone(about, settings.machine_zone());
     let tls = &settings.tls;
-    let tls = TlsUse { doors: tls.doors, clients: tls.clients, nodes: tls.nodes };
+    let tls = TlsUse { listeners: tls.listeners, clients: tls.clients, nodes: tls.nodes };
     let words = Announced::words(tls, schedule(settings));
     words.iter().fold(about, |all, word| gossip::with_word(all, word))
 }
@@ -142,9 +143,9 @@ fn schedule(settings: &Settings) -> Schedule {
 }
 
 /// The ports at which this node listens.
-fn door_ports(settings: &Settings) -> DoorPorts {
+fn listener_ports(settings: &Settings) -> ListenerPorts {
     let mixed = if settings.own.mixed_port { settings.clients_at.port() } else { 0 };
-    DoorPorts {
+    ListenerPorts {
         clients: settings.clients_at.port(),
         cluster: settings.cluster_at.map_or(0, |at| at.port()),
         lines: settings.lines_at.map_or(mixed, |at| at.port()),

@@ -20,7 +20,6 @@ use tokio::sync::{mpsc, oneshot};
 use super::lost_files::Repair;
 use super::{Node, config};
 use crate::backup;
-use crate::clock::Clock;
 use crate::disk::{AcceptedLoss, Disk, DiskQueue, Disks};
 use crate::engine::{EngineParts, IoThreads, RecoveryPlan, drive, recover};
 use crate::error::NodeError;
@@ -32,6 +31,7 @@ use crate::recording::Recording;
 use crate::settings::RingSummary;
 use crate::standalone::Host;
 use crate::status::Loading;
+use crate::system::clock::Clock;
 
 /// The result of reading the disk.
 #[derive(Clone, Copy, Debug)]
@@ -190,9 +190,9 @@ impl StartingEngine {
         let first = config::first_ring(&settings, &self.placement);
         let installed = match runtime_settings.host.get() {
             Some(host) => {
-                let most = runtime_settings.capacities.derived();
+                let max = runtime_settings.capacities.derived();
                 let disk = self.disk.as_mut();
-                install_first_keys(&**host, (&self.config, &first), disk, most, &status.loading)
+                install_first_keys(&**host, (&self.config, &first), disk, max, &status.loading)
                     .map_err(NodeError::system("cannot start"))?
             }
             None => None,
@@ -232,7 +232,7 @@ impl StartingEngine {
         links.check_member(id, engine.ring())?;
         let log_end = status.log_ends[usize::from(id.0)].clone();
         log_end.begin(engine.padding());
-        let budget = engine.books().budget();
+        let budget = engine.accounts().budget();
         let disk = DiskQueue::overlapping(self.disk, settings.own.fsync, log_end, budget);
         start_disk(id, &disk, &inbox).map_err(NodeError::system("starting a thread"))?;
         // The lobby has the clients until all engines have recovered.
@@ -261,16 +261,16 @@ impl StartingEngine {
     }
 }
 
-/// Writes the keys with which the host lets a new node begin. They may take `most` bytes.
+/// Writes the keys with which the host lets a new node begin. They may take `max` bytes.
 fn install_first_keys(
     host: &dyn Host,
     (config, ring): (&EngineConfig, &Ring),
     disk: &mut dyn Disk,
-    most: u64,
+    max: u64,
     loading: &Loading,
 ) -> io::Result<Option<(PartitionId, Store)>> {
     let progress = |read_bytes, all_bytes| loading.note(config.engine, read_bytes, all_bytes);
-    let keys = host.first_keys(config, most, &progress)?;
+    let keys = host.first_keys(config, max, &progress)?;
     keys.map(|keys| keys.install(config, ring, &mut |batch| disk.perform(batch))).transpose()
 }
 

@@ -1,4 +1,4 @@
-//! The thread of the doors, and the lobby that answers at the ports until they open.
+//! The thread of the listeners, and the lobby that answers at the ports until they open.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -7,17 +7,17 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Node;
 use super::ports::Ports;
-use crate::doors::{self, Cause, Closes, Context, Door, Doors, Lobby};
 use crate::error::NodeError;
 use crate::link::{Links, Reason};
 use crate::local_client::LocalClients;
 use crate::net::{self, BoundPort, Stream};
+use crate::protocols::{self, Cause, Closes, Context, ListenerKind, Listeners, Lobby};
 use crate::runtime_settings::RuntimeSettings;
 use crate::settings::Settings;
 use crate::tls::Tls;
 
 /// Connections of nodes at the ports for clients that wait for their handshake.
-const MOST_WAITING: usize = 64;
+const MAX_WAITING: usize = 64;
 
 /// The ports at which a node has waited, and its guests there. Dropping it closes both.
 pub struct Waited {
@@ -52,7 +52,7 @@ pub(super) async fn while_waiting<T>(
     let bound = Ports::bind(settings).await?;
     let mut ports = bound.for_lobby()?;
     let failed = || NodeError::system("listening to clients");
-    ports.push((Door::Nodes, bound.nodes.share().map_err(failed())?));
+    ports.push((ListenerKind::Nodes, bound.nodes.share().map_err(failed())?));
     let runtime_settings = Arc::new(RuntimeSettings::new(settings));
     let lobby = Lobby::new(settings, runtime_settings, tls, nodes, Cause::Waiting(reason));
     let guests = Closes(lobby.clone());
@@ -71,16 +71,16 @@ pub(super) struct OpenLobby {
     opens: oneshot::Sender<Opening>,
 }
 
-/// The parts with which the doors open.
+/// The parts with which the listeners open.
 struct Opening {
     context: Arc<Context>,
-    doors: Doors,
+    listeners: Listeners,
     sentinel: Option<BoundPort>,
     closed: oneshot::Receiver<()>,
 }
 
 impl Node {
-    /// Starts the thread of the doors, with the lobby.
+    /// Starts the thread of the listeners, with the lobby.
     pub(super) fn open_lobby(
         &self,
         ports: &Ports,
@@ -89,7 +89,7 @@ impl Node {
         let ports = ports.for_lobby()?;
         let engines = self.inboxes.clone();
         let mut passed = self.settings.http_with_nodes.then(|| self.links.http_connections());
-        let (nodes, calls) = mpsc::channel(MOST_WAITING);
+        let (nodes, calls) = mpsc::channel(MAX_WAITING);
         let shared = self.runtime_settings.clone();
         let cause = Cause::Loading(self.status.clone());
         let lobby = Lobby::new(&self.settings, shared, self.tls.clone(), nodes, cause);
@@ -106,40 +106,40 @@ impl Node {
                     opening.await
                 }
             };
-            let Ok(Opening { context, doors, sentinel, closed }) = opening else { return };
-            let opened = doors::open(&context, Doors { passed, ..doors }, &engines)
-                .and_then(|()| doors::open_sentinel(&context, sentinel, &engines));
+            let Ok(Opening { context, listeners, sentinel, closed }) = opening else { return };
+            let opened = protocols::open(&context, Listeners { passed, ..listeners }, &engines)
+                .and_then(|()| protocols::open_sentinel(&context, sentinel, &engines));
             if let Err(error) = opened {
-                tracing::error!(%error, "cannot open the doors");
+                tracing::error!(%error, "cannot open the listeners");
             }
             let _ = closed.await;
         };
-        net::run_on_thread("doors".to_owned(), serve)
+        net::run_on_thread("listeners".to_owned(), serve)
             .map_err(NodeError::system("starting a thread"))?;
         Ok(open)
     }
 
-    /// Opens the doors in place of the lobby. They close when the returned sender is dropped.
-    pub(super) fn open_doors(
+    /// Opens the listeners in place of the lobby. They close when the returned sender is dropped.
+    pub(super) fn open_listeners(
         &self,
         OpenLobby { lobby, earlier, opens }: OpenLobby,
-        doors: Doors,
+        listeners: Listeners,
         sentinel: Option<BoundPort>,
         seeds: mpsc::Sender<SocketAddr>,
     ) -> oneshot::Sender<()> {
         let context = self.context(seeds);
-        doors::early_writes::hold(&self.status, &self.settings);
+        protocols::early_writes::hold(&self.status, &self.settings);
         for Closes(lobby) in earlier.iter().chain([&lobby]) {
             lobby.admit(context.clone(), &self.inboxes);
         }
         self.status.loading.end();
         let (open, closed) = oneshot::channel();
         // The thread ends earlier only by a panic, which is in the log.
-        let _ = opens.send(Opening { context, doors, sentinel, closed });
+        let _ = opens.send(Opening { context, listeners, sentinel, closed });
         open
     }
 
-    /// The parts of this node that its doors use.
+    /// The parts of this node that its listeners use.
     pub(super) fn context(&self, seeds: mpsc::Sender<SocketAddr>) -> Arc<Context> {
         Arc::new(Context {
             node: self.settings.node,
@@ -169,17 +169,17 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-    use crate::ports::free_port;
     use crate::settings::Flags;
+    use crate::system::ports::free_port;
 
     /// Sends bytes and the end of the stream, and returns all that comes back.
     async fn exchange(address: SocketAddr, request: &str) -> String {
         let mut stream = net::dial(address).await.unwrap();
-        let mut answer = String::new();
+        let mut reply = String::new();
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.shutdown().await.unwrap();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
+        stream.read_to_string(&mut reply).await.unwrap();
+        reply
     }
 
     #[test]
@@ -214,8 +214,8 @@ mod tests {
                 (http, get("/health/ready"), " 503 "),
                 (http, get("/status"), "waits for a founding"),
             ] {
-                let answer = exchange(address, &request).await;
-                assert!(answer.contains(wanted), "{request}: {answer}");
+                let reply = exchange(address, &request).await;
+                assert!(reply.contains(wanted), "{request}: {reply}");
             }
             for address in [settings.nodes_at, redis] {
                 net::dial(address).await.unwrap().write_all(&net::MAGIC).await.unwrap();

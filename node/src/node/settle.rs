@@ -14,7 +14,7 @@ use crate::link::{Newcomer, Reason};
 use crate::settings::{RingSummary, Settings};
 
 /// Connections of other nodes that wait for their handshake.
-const MOST_WAITING: usize = 64;
+const MAX_WAITING: usize = 64;
 /// Time between two looks at the data directory.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -70,12 +70,12 @@ async fn search(newcomer: &Newcomer, listens: impl FnOnce(&Reason)) -> Result<Se
     // A wrong setting is named now, and not after the wait.
     newcomer.settings.check_effects()?;
     let first_reason = reason.borrow().clone();
-    let (nodes, streams) = mpsc::channel(MOST_WAITING);
+    let (nodes, streams) = mpsc::channel(MAX_WAITING);
     let step = async {
         listens(&first_reason);
         tokio::select! {
             biased;
-            never = newcomer.answer(streams) => match never {},
+            never = newcomer.reply(streams) => match never {},
             settled = settling => settled,
         }
     };

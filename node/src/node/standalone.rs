@@ -16,11 +16,11 @@ use tokio::time::sleep;
 
 use super::{Node, check, config, reserve_files, unless_stopped};
 use crate::disk::Disks;
-use crate::doors::{Cause, Lobby};
 use crate::error::NodeError;
 use crate::link::Addresses;
 use crate::local_client::LocalClients;
 use crate::net::{self, Datagrams};
+use crate::protocols::{Cause, Lobby};
 use crate::recording::Recording;
 use crate::settings::Settings;
 use crate::standalone::{Host, Occasion};

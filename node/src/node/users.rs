@@ -12,11 +12,11 @@ use tokio::time::sleep;
 
 use super::Node;
 use super::logins::Logins;
-use crate::answer::Answer;
 use crate::disk::{Disks, Identity};
 use crate::error::NodeError;
 use crate::local_client::{CommandError, LocalClients};
 use crate::passwords::{self, Needs, digest_of};
+use crate::reply::Reply;
 
 /// Pause before the users are asked for again, while no leader answers.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
@@ -100,8 +100,8 @@ impl<'a> Users<'a> {
     /// Waits until a leader has listed the users.
     async fn list(&self) -> Listed {
         loop {
-            let answer = self.engines.open_own().run_uncounted(&["ACL", "LIST"]).await;
-            if let Ok(Answer::Array(lines)) = answer {
+            let reply = self.engines.open_own().run_uncounted(&["ACL", "LIST"]).await;
+            if let Ok(Reply::Array(lines)) = reply {
                 return lines.iter().filter_map(user_in).collect();
             }
             // No leader may come without new nodes, so the last known users decide on them.
@@ -161,8 +161,8 @@ fn overrides(users: &Listed, password: &str) -> bool {
 }
 
 /// Reads a line of ACL LIST.
-fn user_in(line: &Answer) -> Option<(Vec<u8>, User)> {
-    let Answer::Bulk(line) = line else { return None };
+fn user_in(line: &Reply) -> Option<(Vec<u8>, User)> {
+    let Reply::Bulk(line) = line else { return None };
     let mut parts = line.splitn(3, |byte| *byte == b' ').skip(1);
     Some((parts.next()?.to_vec(), User::parse(parts.next()?).ok()?))
 }

@@ -18,7 +18,7 @@ use crate::disk::live::{Listed, Listing};
 use crate::disk::{
     IDENTITY, LogFolder, Stopped, directories_in, file_name, parse_name, private_draft,
 };
-use crate::usage::volume;
+use crate::system::usage::volume;
 
 /// Allows for the clocks of nodes to differ from those of the leaders.
 const MARGIN_MS: u64 = 60_000;
@@ -43,7 +43,7 @@ pub struct Copies {
     folder: PathBuf,
     time: WallTime,
     keyspaces: KeyspaceSet,
-    leaves_room: bool,
+    leaves_headroom: bool,
     /// Whether to leave out the retained files that the time does not seem to need.
     is_sparing: bool,
     has_spared: bool,
@@ -53,7 +53,14 @@ impl Copies {
     /// No copies yet, in an empty folder. They will serve to go back to `time`.
     pub fn new(folder: PathBuf, time: WallTime) -> Self {
         let keyspaces = KeyspaceSet::ALL;
-        Self { folder, time, keyspaces, leaves_room: false, is_sparing: true, has_spared: false }
+        Self {
+            folder,
+            time,
+            keyspaces,
+            leaves_headroom: false,
+            is_sparing: true,
+            has_spared: false,
+        }
     }
 
     /// The same if only some keyspaces matter.
@@ -65,8 +72,8 @@ impl Copies {
     /// Lets a copy fail unless as much space stays free as its retained files take. With less, a
     /// node on the same volume would delete them.
     #[must_use]
-    pub fn leaving_room(self) -> Self {
-        Self { leaves_room: true, ..self }
+    pub fn leaving_headroom(self) -> Self {
+        Self { leaves_headroom: true, ..self }
     }
 
     /// Copies a node, or completes its copy. After an error, the node has no copy.
@@ -117,7 +124,7 @@ impl Copies {
                 self.has_spared |= files.len() < all;
             }
             retain_all(path)?;
-            if fetch(path, &files, self.room_for(&files), remote)? {
+            if fetch(path, &files, self.headroom_for(&files), remote)? {
                 for file in files.iter().filter(|it| it.removed_at_ms.is_none()) {
                     let [in_use, retained] = places(path, file)?;
                     fs::rename(retained, in_use)?;
@@ -129,9 +136,9 @@ impl Copies {
     }
 
     /// The bytes that a copy of these files may still write.
-    fn room_for(&self, files: &[Listed]) -> u64 {
+    fn headroom_for(&self, files: &[Listed]) -> u64 {
         let retained = files.iter().filter(|it| it.removed_at_ms.is_some()).map(|it| it.bytes);
-        let volume = volume(&self.folder).filter(|_| self.leaves_room);
+        let volume = volume(&self.folder).filter(|_| self.leaves_headroom);
         volume.map_or(u64::MAX, |it| it.free.saturating_sub(retained.sum()))
     }
 }
@@ -155,7 +162,12 @@ fn needed(mut files: Vec<Listed>, WallTime(time): WallTime) -> Vec<Listed> {
 }
 
 /// Fetches the files that a copy lacks. Returns false if one in use is gone.
-fn fetch(path: &Path, files: &[Listed], room: u64, remote: &mut impl Remote) -> io::Result<bool> {
+fn fetch(
+    path: &Path,
+    files: &[Listed],
+    headroom: u64,
+    remote: &mut impl Remote,
+) -> io::Result<bool> {
     let mut lacking = Vec::new();
     for file in files {
         let [_, place] = places(path, file)?;
@@ -164,8 +176,8 @@ fn fetch(path: &Path, files: &[Listed], room: u64, remote: &mut impl Remote) -> 
         }
     }
     let bytes: u64 = lacking.iter().map(|(file, _)| file.bytes).sum();
-    if bytes > room {
-        let text = format!("it needs at least {} MB more", (bytes - room).div_ceil(1_000_000));
+    if bytes > headroom {
+        let text = format!("it needs at least {} MB more", (bytes - headroom).div_ceil(1_000_000));
         return Err(io::Error::new(io::ErrorKind::StorageFull, text));
     }
     remote.expect(bytes);

@@ -13,7 +13,7 @@ use driftless_core::ring::Level;
 use driftless_core::wal::{RegroupError, Regrouping};
 use driftless_core::{EngineId, FileId, NodeId, PartitionId};
 
-use super::{PIECE_BYTES, Tell};
+use super::{CHUNK_BYTES, Tell};
 use crate::disk::{
     Directory, Disk as _, Identity, draft_of, engine_folder, file_name, finish_drafts,
     lock_directory, sync, with_advice,
@@ -79,10 +79,10 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
         logs.begin_engine(engine, &disk.list()?);
         logs.note_synced_end(disk.synced_end());
         while let Some(file) = logs.wants() {
-            let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
-            let (piece, is_last) = disk.read_piece(file, from, most)?;
-            from = if is_last { 0 } else { from + piece.bytes.len() as u64 };
-            logs.feed_piece(&piece, is_last).map_err(refused)?;
+            let max = if matches!(file, FileId::Segment(_)) { usize::MAX } else { CHUNK_BYTES };
+            let (chunk, is_last) = disk.read_chunk(file, from, max)?;
+            from = if is_last { 0 } else { from + chunk.bytes.len() as u64 };
+            logs.feed_chunk(&chunk, is_last).map_err(refused)?;
             write(&mut logs)?;
         }
         logs.end_engine().map_err(refused)?;
@@ -92,7 +92,7 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
         let to = folder(to).join(file_name(file));
         // Engines must not share a file, and not all file systems have hard links.
         let is_copy =
-            matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MOST);
+            matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MAX);
         if is_copy || fs::hard_link(&from, &to).is_err() {
             fs::copy(&from, &to)?;
         }

@@ -50,8 +50,8 @@ pub fn migrate(path: &Path, flags: &Flags, tell: Tell<'_>) -> Result<(), NodeErr
     let nodes = flags.founders().unwrap_or(1);
     let mut sources = Sources::survey(family(path, &owner, nodes)?, nodes > 1, tell)?;
     let named = nodes_in_format_1(&by_node(&sources.directories, &sources.surveys));
-    if let Some(NodeId(most)) = named.last().filter(|most| most.0 > nodes) {
-        return Err(by_hand(path, &format!("its cluster has a node {most}: set total-nodes")));
+    if let Some(NodeId(max)) = named.last().filter(|max| max.0 > nodes) {
+        return Err(by_hand(path, &format!("its cluster has a node {max}: set total-nodes")));
     }
     if let Some(note) = sources.choices.iter().find_map(|choice| sources.note(choice)) {
         return Err(by_hand(path, &note));
@@ -143,7 +143,7 @@ fn new_settings(sources: &Sources, flags: &Flags) -> Result<Settings, NodeError>
         |it: &Choice| surveys.iter().filter(|of| of.copies.contains_key(&it.partition)).count();
     let settings = Settings::check(&Flags {
         total_nodes: Some(directories.len() as u32),
-        replication_factor: choices.iter().map(copies).max().map(|most| most as u32),
+        replication_factor: choices.iter().map(copies).max().map(|max| max as u32),
         zones: flags.zones.clone(),
         ..Flags::from(directories[0].owner.shared.clone())
     })?;

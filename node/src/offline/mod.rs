@@ -30,7 +30,7 @@ use crate::node::{first_ring, placement};
 use crate::settings::{Flags, Settings, Shared};
 
 /// Bytes of a snapshot that are read at a time.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// Takes a sentence for the operator.
 pub type Tell<'a> = &'a mut dyn FnMut(&str);
@@ -270,9 +270,9 @@ fn read(
         Reading::new(config, owner.format, &listing, wanted).with_synced_end(synced_end);
     let mut from = 0;
     while let Some(file) = reading.wants() {
-        let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
-        let (piece, is_last) =
-            match directory.read_piece((LogFolder::Engine(engine), file), from, most) {
+        let max = if matches!(file, FileId::Segment(_)) { usize::MAX } else { CHUNK_BYTES };
+        let (chunk, is_last) =
+            match directory.read_chunk((LogFolder::Engine(engine), file), from, max) {
                 Ok(read) => read,
                 Err(error) if is_damage(&error) || error.kind() == io::ErrorKind::NotFound => {
                     (FileContent::from(None), true)
@@ -281,8 +281,8 @@ fn read(
                     return Err(unreadable(&format!("/{}", directory.file_name(file)), error));
                 }
             };
-        from = if is_last { 0 } else { from + piece.bytes.len() as u64 };
-        reading.feed_piece(&piece, is_last).map_err(|error| problem(path, explain(&error)))?;
+        from = if is_last { 0 } else { from + chunk.bytes.len() as u64 };
+        reading.feed_chunk(&chunk, is_last).map_err(|error| problem(path, explain(&error)))?;
     }
     Ok(reading.finish())
 }

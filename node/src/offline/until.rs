@@ -10,11 +10,11 @@ use driftless_core::offline::{
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::{EngineId, FileId, PartitionId, WallTime};
 
-use super::{PIECE_BYTES, Sources, Tell, engine_config, problem};
+use super::{CHUNK_BYTES, Sources, Tell, engine_config, problem};
 use crate::calendar::show;
-use crate::clock;
 use crate::disk::LogFolder;
 use crate::error::NodeError;
+use crate::system::clock;
 
 const NO_EVENTUAL: &str = "leaves out the eventual keyspaces, which have no history";
 
@@ -192,18 +192,18 @@ impl Sources {
 
     fn fetch(&self, log: Log, file: FileId, take: &mut dyn FnMut(&[u8])) -> Result<(), NodeError> {
         let directory = &self.directories[log.directory];
-        let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
+        let max = if matches!(file, FileId::Segment(_)) { usize::MAX } else { CHUNK_BYTES };
         let name = directory.file_name(file);
         let unread = |error| problem(&directory.path, format!("cannot read {name}: {error}"));
         let mut from = 0;
         loop {
-            let (piece, is_last) =
-                directory.read_piece((log.folder, file), from, most).map_err(unread)?;
-            take(&piece.bytes);
+            let (chunk, is_last) =
+                directory.read_chunk((log.folder, file), from, max).map_err(unread)?;
+            take(&chunk.bytes);
             if is_last {
                 return Ok(());
             }
-            from += piece.bytes.len() as u64;
+            from += chunk.bytes.len() as u64;
         }
     }
 }

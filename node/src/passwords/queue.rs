@@ -7,9 +7,9 @@
 use std::collections::VecDeque;
 
 /// Places in all: about half a minute of work. As many checks may wait behind failed ones.
-const MOST: usize = 1_024;
+const MAX: usize = 1_024;
 /// Places of clients at one address, and checks that may wait behind one that has failed.
-pub(super) const MOST_OF_ONE_HOST: usize = 256;
+pub(super) const MAX_OF_ONE_HOST: usize = 256;
 
 /// Jobs of hosts.
 pub(super) struct Queue<J> {
@@ -61,7 +61,7 @@ impl<J> Queue<J> {
             }
             of_host += 1;
         }
-        if self.places == MOST || of_host == MOST_OF_ONE_HOST {
+        if self.places == MAX || of_host == MAX_OF_ONE_HOST {
             return Err(job);
         }
         self.places += 1;
@@ -86,12 +86,12 @@ impl<J> Queue<J> {
 
     /// Lets the rest of the place that was just taken out wait again. Returns the surplus jobs.
     pub(super) fn put_back(&mut self, mut place: Place<J>) -> VecDeque<J> {
-        place.repeats = place.jobs.len().min(MOST_OF_ONE_HOST).min(MOST - self.repeats);
+        place.repeats = place.jobs.len().min(MAX_OF_ONE_HOST).min(MAX - self.repeats);
         let surplus = place.jobs.split_off(place.repeats);
         if !place.jobs.is_empty() {
             self.places += 1;
             self.repeats += place.repeats;
-            assert!(self.places <= MOST, "a place is put back before any other is added");
+            assert!(self.places <= MAX, "a place is put back before any other is added");
             self.checked = Some(place);
         }
         surplus
@@ -138,14 +138,14 @@ mod tests {
         assert_eq!(queue.push("a".into(), Some(vec![2]), 9_999), Ok(()));
         let order: Vec<_> = std::iter::from_fn(|| fail(&mut queue)).collect();
         assert_eq!(order[..3], [9_999, 1, 2]);
-        assert_eq!(order.len(), MOST_OF_ONE_HOST + 1, "the rest of the pool is refused");
+        assert_eq!(order.len(), MAX_OF_ONE_HOST + 1, "the rest of the pool is refused");
     }
 
     #[test]
     fn places_are_limited_for_each_host_and_in_all() {
         let mut queue = Queue::default();
         let mut taken = |host: usize| {
-            (0..MOST).filter(|_| queue.push(host.to_string(), None, ()).is_ok()).count()
+            (0..MAX).filter(|_| queue.push(host.to_string(), None, ()).is_ok()).count()
         };
         assert_eq!([0, 1, 2, 3, 4].map(&mut taken), [256, 256, 256, 256, 0]);
     }

@@ -2,8 +2,8 @@
 //! schedule, and for SAVE and BGSAVE.
 //!
 //! **Invariant: a backup that fails harms neither the node nor an older backup.** It runs on a
-//! thread of its own, and leaves the node its room on a shared volume. Older files go only once the
-//! new one is stored.
+//! thread of its own, and leaves the node its headroom on a shared volume. Older files go only once
+//! the new one is stored.
 
 mod folder;
 mod shelf;
@@ -17,11 +17,11 @@ use driftless_core::command::connection::Saves;
 use tokio::time::{sleep, timeout};
 
 use crate::backup::{Format, Moment, Writer};
-use crate::clock;
 use crate::inbox::{Inbox, Note};
 use crate::local_client::LocalClients;
 use crate::settings::Settings;
 use crate::status::{BackupFile, BackupListing, ListedBackup, NodeStatus};
+use crate::system::clock;
 use folder::Folder;
 use shelf::{Shelf, Stored};
 
@@ -33,10 +33,10 @@ const LOOK_FOR_ID_EVERY: Duration = Duration::from_millis(10);
 const RETRY_AFTER: Duration = Duration::from_mins(1);
 /// A volume with the data of the node keeps this many times the bytes of its keys free, for
 /// snapshots and the log. It also keeps [`SPARE_BYTES`].
-const ROOM_FOR_KEYS: u64 = 3;
+const HEADROOM_FOR_KEYS: u64 = 3;
 const SPARE_BYTES: u64 = 128 << 20;
 /// The backups that the status page can list for one node.
-const MOST_LISTED: usize = 100;
+const MAX_LISTED: usize = 100;
 
 /// The task that writes the backups of a node.
 #[derive(Debug)]
@@ -206,7 +206,7 @@ impl Saver {
             tracing::warn!(folder = %self.path.display(), %error, "cannot remove an unfinished backup");
         }
         let mut session = LocalClients::new(self.engines.clone()).open_own();
-        let answer = session.call(&Moment::BEGIN).await?;
+        let reply = session.call(&Moment::BEGIN).await?;
         let now = clock::wall();
         // The ring may have got its id only now.
         let folder = self.folder()?;
@@ -214,13 +214,13 @@ impl Saver {
         let endpoint = self.s3_endpoint.as_deref();
         let path = self.path.join(&name);
         let mut writer = Writer::create_via(endpoint, &path, Format::of_name(&path), now.0)?;
-        let mut moment = Moment::begin(answer, &mut writer)?;
+        let mut moment = Moment::begin(reply, &mut writer)?;
         if let Some(remark) = moment.remark() {
             tracing::warn!(file = name, others = tracing::field::Empty, "{remark}");
         }
         let reserve = shares_volume.then(|| self.reserve());
         while moment.take(session.call(&Moment::NEXT).await?, &mut writer)? {
-            reserve.map_or(Ok(()), |bytes| check_room(&self.path, bytes))?;
+            reserve.map_or(Ok(()), |bytes| check_headroom(&self.path, bytes))?;
         }
         let keys = Some(writer.finish()?);
         let stored = folder.shelf.list(&name)?.into_iter().find(|file| file.name == name);
@@ -230,8 +230,8 @@ impl Saver {
 
     /// Bytes that the node needs free on its own volume.
     fn reserve(&self) -> u64 {
-        let data = self.status.engines().iter().find_map(|engine| Some(engine.room?.used.data));
-        ROOM_FOR_KEYS * data.unwrap_or(0) + SPARE_BYTES
+        let data = self.status.engines().iter().find_map(|engine| Some(engine.headroom?.used.data));
+        HEADROOM_FOR_KEYS * data.unwrap_or(0) + SPARE_BYTES
     }
 
     /// `backups` has the oldest first.
@@ -244,7 +244,7 @@ impl Saver {
         self.status.backups.note_listing(BackupListing {
             folder: self.path.display().to_string(),
             count: backups.len(),
-            files: backups.iter().rev().take(MOST_LISTED).map(listed).collect(),
+            files: backups.iter().rev().take(MAX_LISTED).map(listed).collect(),
         });
     }
 
@@ -256,8 +256,8 @@ impl Saver {
     }
 }
 
-fn check_room(folder: &Path, reserve: u64) -> io::Result<()> {
-    if crate::usage::volume(folder).is_none_or(|volume| volume.free >= reserve) {
+fn check_headroom(folder: &Path, reserve: u64) -> io::Result<()> {
+    if crate::system::usage::volume(folder).is_none_or(|volume| volume.free >= reserve) {
         return Ok(());
     }
     let text = format!("the node needs the last {} MB of this volume", reserve >> 20);

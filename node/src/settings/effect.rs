@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use driftless_core::command::access::MOST_PASSWORD;
+use driftless_core::command::access::MAX_PASSWORD;
 use driftless_core::ring::NodeRole;
 
 use super::{Followers, Own, Settings, find};
@@ -44,8 +44,8 @@ impl Settings {
                 doubts.push(format!("{name} ends with a line break, which counts as part of it"));
             }
         }
-        if password.as_ref().is_some_and(|it| it.len() > MOST_PASSWORD) {
-            doubts.push(format!("password has over {MOST_PASSWORD} bytes, so no login can use it"));
+        if password.as_ref().is_some_and(|it| it.len() > MAX_PASSWORD) {
+            doubts.push(format!("password has over {MAX_PASSWORD} bytes, so no login can use it"));
         }
         let own = cluster_secret.as_ref().or(password.as_ref());
         if own.is_some() && own == accepted_secret.as_ref() {

@@ -32,7 +32,7 @@ pub use membership::{Membership, RingSummary};
 pub use port_map::PortMap;
 pub use recipe::Recipe;
 pub use row::Row;
-pub(crate) use table::MOST_NODES;
+pub(crate) use table::MAX_NODES;
 pub use table::{Flags, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
 pub use units::parse_duration;
@@ -80,7 +80,7 @@ pub struct Settings {
     pub gossip: GossipTiming,
 }
 
-/// How the door for lines treats a key that another node leads.
+/// How the listener for lines treats a key that another node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Followers {
     /// It forwards the command.
@@ -469,7 +469,7 @@ fn check_timing(own: &Own) -> Result<Timing, NodeError> {
         lease: Span::millis(own.lease_ms),
         drift_ppm: own.drift_ppm,
         resend_every: Span::millis(own.replication_timeout_ms),
-        patience: Span::millis(own.patience_ms),
+        request_timeout: Span::millis(own.patience_ms),
         max_staleness: Span::millis(own.max_staleness_ms),
         disk_stall: Span::millis(own.disk_stall_ms),
         rebalance_after: Span::millis(own.rebalance_ms),

@@ -52,8 +52,8 @@ impl Value for PortMap {
 impl Settings {
     /// Refuses a mapping that is ambiguous, or of a port that is not for clients alone.
     pub(super) fn check_port_map(&self) -> Result<(), NodeError> {
-        let doors = [Some(self.clients_at), self.cluster_at, self.lines_at, self.grpc_at];
-        let mut ports: Vec<u16> = doors.into_iter().flatten().map(|at| at.port()).collect();
+        let listeners = [Some(self.clients_at), self.cluster_at, self.lines_at, self.grpc_at];
+        let mut ports: Vec<u16> = listeners.into_iter().flatten().map(|at| at.port()).collect();
         ports.push(self.own.sentinel_port);
         let mappings = &self.own.advertise_ports.0;
         for (at, Mapping { outer, inner }) in mappings.iter().enumerate() {

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::NodeRole;
 
-use super::{EventualKeyspaces, Flags, MOST_NODES, other_nodes};
+use super::{EventualKeyspaces, Flags, MAX_NODES, other_nodes};
 use crate::error::NodeError;
 
 /// The nodes of a recipe that names no peers.
@@ -95,7 +95,7 @@ impl Flags {
     /// other settings from their ring.
     fn joining(&self, node: u32, founders: u32) -> Self {
         let bind = self.bind.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        let peers = bind.is_loopback().then(|| other_nodes(node, founders.min(MOST_NODES), bind));
+        let peers = bind.is_loopback().then(|| other_nodes(node, founders.min(MAX_NODES), bind));
         Self { peers, ..Self::default() }
     }
 

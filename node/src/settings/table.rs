@@ -9,9 +9,9 @@ use std::sync::LazyLock;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Fsync, PubSubScope, Timing};
+use driftless_core::headroom::Policy;
 use driftless_core::placement::{KeyspaceSet, SLOTS, WEIGHT_MAX};
-use driftless_core::ring::{self, MOST_COPIES, NodeRole};
-use driftless_core::room::Policy;
+use driftless_core::ring::{self, MAX_COPIES, NodeRole};
 use driftless_core::start::Founding;
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +24,9 @@ use crate::error::NodeError;
 use crate::log::LogFormat;
 
 /// The highest number of a node: default ports are counted up from it.
-pub(crate) const MOST_NODES: u32 = driftless_core::NodeId::MOST.0;
+pub(crate) const MAX_NODES: u32 = driftless_core::NodeId::MAX.0;
 /// Nodes, or the number of one.
-const NODES: RangeInclusive<u64> = 1..=MOST_NODES as u64;
+const NODES: RangeInclusive<u64> = 1..=MAX_NODES as u64;
 /// Ports of a node less its number.
 pub(super) const REDIS_PORT: u32 = 6_378;
 pub(super) const CLUSTER_PORT: u32 = 7_378;
@@ -39,7 +39,7 @@ const PORT_OR_NONE: RangeInclusive<u64> = 0..=65_535;
 /// Milliseconds: up to a day.
 const MS: RangeInclusive<u64> = 1..=86_400_000;
 /// Whole numbers as Redis has them.
-const MOST_NUMBER: u64 = i32::MAX as u64;
+const MAX_NUMBER: u64 = i32::MAX as u64;
 
 // The headings of `--help`.
 const CLUSTER: &str = "Founding a cluster";
@@ -73,7 +73,7 @@ Shared {
         env "TOTAL_NODES", value "T", in NODES, common true;
     /// Number of nodes that hold each key; `driftless ring set factor` changes it later
     replication_factor: u32 = total_nodes.min(3) => "3, or the number of nodes if that is less",
-        env "REPLICATION_FACTOR", value "R", in 1..=MOST_COPIES as u64, common true;
+        env "REPLICATION_FACTOR", value "R", in 1..=MAX_COPIES as u64, common true;
     // Nodes that hold all keys gain little from several leaders, and commands on several keys need
     // one partition. The number of eventual partitions cannot grow later.
     /// Number of partitions, each with a leader of its own; later, use `ring set partitions`
@@ -175,20 +175,20 @@ Own {
         env "DRIFTLESS_BACKUP_DIR", value "DIR";
     /// Seconds between two backups into backup-dir; 0: only for SAVE and BGSAVE
     backup_every_s: u32 = 3_600,
-        env "DRIFTLESS_BACKUP_EVERY_S", value "SECONDS", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_BACKUP_EVERY_S", value "SECONDS", in 0..=MAX_NUMBER;
     /// Number of its backups that this node keeps in backup-dir
     backup_keep: u32 = 24,
-        env "DRIFTLESS_BACKUP_KEEP", value "COUNT", in 1..=MOST_NUMBER;
+        env "DRIFTLESS_BACKUP_KEEP", value "COUNT", in 1..=MAX_NUMBER;
     /// Seconds of history to keep for `restore` and `export --until`, such as 24h, as far as the
     /// disk has room; an explicit 0 also turns off flush-retention-s
     retention_s: u32 = 0,
-        env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MAX_NUMBER;
     /// Seconds for which `restore --last-flush` can undo a flush, as far as the disk has room
     flush_retention_s: u32 = if flags.retention_s == Some(0) { 0 } else { 3_600 } => "3600",
-        env "DRIFTLESS_FLUSH_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_FLUSH_RETENTION_S", value "SECONDS", in 0..=MAX_NUMBER;
     /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
     backup_keep_daily: u32 = 0,
-        env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MAX_NUMBER;
     /// Give no note or alert on a cluster whose scheduled backups have ended; one node is enough
     allow_no_backups: bool = false,
         env "DRIFTLESS_ALLOW_NO_BACKUPS", value "BOOL";
@@ -209,10 +209,10 @@ Own {
         env "DRIFTLESS_SLOWLOG_LOG_SLOWER_THAN", value "MICROSECONDS";
     /// Number of entries that the slow log keeps
     slowlog_max_len: u32 = 128,
-        env "DRIFTLESS_SLOWLOG_MAX_LEN", value "COUNT", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_SLOWLOG_MAX_LEN", value "COUNT", in 0..=MAX_NUMBER;
     /// Milliseconds from which LATENCY records a command, a sync or a turn; 0: it records none
     latency_monitor_threshold: u32 = 0,
-        env "DRIFTLESS_LATENCY_MONITOR_THRESHOLD", value "MS", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_LATENCY_MONITOR_THRESHOLD", value "MS", in 0..=MAX_NUMBER;
     /// Format of the log: text or json
     log: LogFormat = LogFormat::Text,
         env "DRIFTLESS_LOG", value "FORMAT";
@@ -328,13 +328,13 @@ Own {
     [CLIENTS]
     /// Largest number of connected clients
     max_clients: u32 = 10_000,
-        env "DRIFTLESS_MAX_CLIENTS", value "COUNT", in 1..=MOST_NUMBER, redis "maxclients";
+        env "DRIFTLESS_MAX_CLIENTS", value "COUNT", in 1..=MAX_NUMBER, redis "maxclients";
     /// Seconds after which a silent client is disconnected; 0: never. HTTP and gRPC are exempt
     client_timeout: u32 = 0,
-        env "DRIFTLESS_CLIENT_TIMEOUT", value "SECONDS", in 0..=MOST_NUMBER, redis "timeout";
+        env "DRIFTLESS_CLIENT_TIMEOUT", value "SECONDS", in 0..=MAX_NUMBER, redis "timeout";
     /// Seconds of silence after which TCP probes the machine of a client; 0: never
     tcp_keepalive: u32 = 300,
-        env "DRIFTLESS_TCP_KEEPALIVE", value "SECONDS", in 0..=MOST_NUMBER;
+        env "DRIFTLESS_TCP_KEEPALIVE", value "SECONDS", in 0..=MAX_NUMBER;
     /// Bytes of unread answers after which a client is disconnected
     client_output_bytes: usize = 256 << 20,
         env "DRIFTLESS_CLIENT_OUTPUT_BYTES", value "BYTES", in 1 << 20..=u64::MAX;
@@ -402,7 +402,7 @@ Own {
     replication_timeout_ms: u64 = Timing::default().resend_every.as_millis(),
         env "DRIFTLESS_REPLICATION_TIMEOUT_MS", value "MS", in MS;
     /// Milliseconds that a command waits for a leader before it fails
-    patience_ms: u64 = Timing::default().patience.as_millis(),
+    patience_ms: u64 = Timing::default().request_timeout.as_millis(),
         env "DRIFTLESS_PATIENCE_MS", value "MS", in MS;
     /// Largest age in milliseconds of data that a replica returns to READONLY clients; 0: leaders
     /// answer them, as they do on the cluster-port unless this is set

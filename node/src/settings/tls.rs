@@ -11,7 +11,7 @@ pub struct TlsSettings {
     /// The files, if TLS is used anywhere.
     pub files: Option<TlsFiles>,
     /// Whether all ports for clients require TLS.
-    pub doors: bool,
+    pub listeners: bool,
     /// Whether clients must show a certificate.
     pub clients: bool,
     /// Whether nodes use TLS and show their certificates to each other.
@@ -31,11 +31,11 @@ pub struct TlsFiles {
 
 /// Checks that the settings for TLS fit together.
 pub(super) fn check(own: &Own) -> Result<TlsSettings, NodeError> {
-    let doors = own.tls_doors;
+    let listeners = own.tls_doors;
     let nodes = own.tls_nodes;
     let clients = own.tls_clients == ClientCertificates::Require;
     let files = check_files(own)?;
-    let user = match (doors, nodes) {
+    let user = match (listeners, nodes) {
         (true, _) => Some("tls-doors"),
         (false, true) => Some("tls-nodes"),
         (false, false) => None,
@@ -43,10 +43,10 @@ pub(super) fn check(own: &Own) -> Result<TlsSettings, NodeError> {
     let problem = match (user, &files) {
         (Some(user), None) => Some((user, "it needs tls-cert and tls-key")),
         (None, Some(_)) => Some(("tls-cert", "nothing uses it: set tls-doors, tls-nodes, or both")),
-        _ if clients && !doors => Some(("tls-clients", "it needs tls-doors")),
+        _ if clients && !listeners => Some(("tls-clients", "it needs tls-doors")),
         (Some(user), Some(files)) if files.ca.is_none() && (nodes || clients) => {
             let name = if nodes { "tls-nodes" } else { "tls-clients" };
-            assert!(nodes || user == "tls-doors", "clients need doors");
+            assert!(nodes || user == "tls-doors", "clients need listeners");
             Some((name, "it needs tls-ca"))
         }
         _ if cfg!(madsim) && user.is_some() => Some(("tls-cert", "a simulated network has no TLS")),
@@ -54,7 +54,7 @@ pub(super) fn check(own: &Own) -> Result<TlsSettings, NodeError> {
     };
     match problem {
         Some((name, problem)) => Err(NodeError::setting(name, problem)),
-        None => Ok(TlsSettings { files, doors, clients, nodes }),
+        None => Ok(TlsSettings { files, listeners, clients, nodes }),
     }
 }
 

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser as _, ValueParser};
 use driftless_core::config::{Fsync, PubSubScope};
+use driftless_core::headroom::{Policy, parse_bytes};
 use driftless_core::ids::{KEYSPACES, Keyspace};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::NodeRole;
-use driftless_core::room::{Policy, parse_bytes};
 use driftless_core::start::Founding;
 use serde::{Deserialize, Serialize};
 
@@ -363,15 +363,15 @@ impl Value for KeyspaceSet {
     }
 }
 
-/// Reads keyspaces from `least` on.
-fn read_keyspaces(text: &str, least: u8) -> Result<KeyspaceSet, String> {
-    let wrong = || format!("{text:?} is not a range of keyspaces from {least} to 15");
-    let number = |text: &str| text.trim().parse().ok().filter(|at| (least..KEYSPACES).contains(at));
+/// Reads keyspaces from `min` on.
+fn read_keyspaces(text: &str, min: u8) -> Result<KeyspaceSet, String> {
+    let wrong = || format!("{text:?} is not a range of keyspaces from {min} to 15");
+    let number = |text: &str| text.trim().parse().ok().filter(|at| (min..KEYSPACES).contains(at));
     let mut set = KeyspaceSet::default();
     for part in text.split(',').filter(|_| text.trim() != "none") {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         // `whole-keyspaces` has always taken a falling range for an empty one.
-        let rises = |(first, last): &(u8, u8)| first <= last || least > 0;
+        let rises = |(first, last): &(u8, u8)| first <= last || min > 0;
         let (first, last) = number(first).zip(number(last)).filter(rises).ok_or_else(wrong)?;
         set = (first..=last).map(Keyspace).fold(set, KeyspaceSet::with);
     }

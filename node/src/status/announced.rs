@@ -13,7 +13,7 @@ pub(crate) struct Announced {
 /// Where a node demands TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TlsUse {
-    pub(crate) doors: bool,
+    pub(crate) listeners: bool,
     pub(crate) clients: bool,
     pub(crate) nodes: bool,
 }
@@ -30,7 +30,7 @@ pub(crate) enum Schedule {
 impl Announced {
     /// The words of a node, each with its leading space.
     pub(crate) fn words(tls: TlsUse, backups: Schedule) -> [String; 2] {
-        let uses = [(tls.doors, 'd'), (tls.clients, 'c'), (tls.nodes, 'n')];
+        let uses = [(tls.listeners, 'd'), (tls.clients, 'c'), (tls.nodes, 'n')];
         let uses: String = uses.iter().filter(|(is_on, _)| *is_on).map(|(_, it)| it).collect();
         let backups = match backups {
             Schedule::On => "on",
@@ -42,7 +42,7 @@ impl Announced {
 
     pub(super) fn parse(about: &[u8]) -> Self {
         let tls = word(about, "tls=").map(|uses| TlsUse {
-            doors: uses.contains('d'),
+            listeners: uses.contains('d'),
             clients: uses.contains('c'),
             nodes: uses.contains('n'),
         });

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::lock;
-use crate::clock;
-use crate::overview::BackupFacts;
+use crate::status::overview::BackupFacts;
+use crate::system::clock;
 
-/// Connects the task that writes backups with the engines and the doors.
+/// Connects the task that writes backups with the engines and the listeners.
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
     /// `None`: the node has no folder for backups.

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use driftless_core::engine::{Judge, Shortfall, Verdict};
-use driftless_core::room::Resource;
+use driftless_core::headroom::Resource;
 use driftless_core::{Engine, EngineId, NodeId, PartitionId};
 
 use super::feeds::Feeds;
 use super::lock;
-use crate::overview::{CatchUpFacts, FeedFacts};
+use crate::status::overview::{CatchUpFacts, FeedFacts};
 
 /// The latest findings about each engine.
 #[derive(Debug)]

@@ -9,8 +9,8 @@ use super::lock;
 use crate::net::{self, Stream};
 use crate::system::DisconnectQueue;
 
-/// Later connections are not watched, so that a long patience takes no more memory.
-const MOST_WATCHED: usize = 1 << 20;
+/// Later connections are not watched, so that a long timeout takes no more memory.
+const MAX_WATCHED: usize = 1 << 20;
 
 /// The connections of a node that does not know its users yet.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl EarlyClients {
     /// Notes a new connection.
     pub(crate) fn watch(&self, stream: &Stream, client: &EarlyClient) {
         let mut watched = lock(&self.watched);
-        if let Some(watched) = watched.as_mut().filter(|it| it.clients.len() < MOST_WATCHED) {
+        if let Some(watched) = watched.as_mut().filter(|it| it.clients.len() < MAX_WATCHED) {
             net::watch_disconnect(&watched.queue, stream.socket(), watched.clients.len() as u64);
             watched.clients.push(client.clone());
         }

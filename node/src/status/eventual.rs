@@ -1,5 +1,5 @@
 //! The status of eventual partitions. They have no leader, so the first node that is heard stands
-//! for one: it counts their keys, and doors name it.
+//! for one: it counts their keys, and listeners name it.
 
 use driftless_core::engine::{EventualCounts, EventualFacts, EventualState};
 use driftless_core::{Engine, NodeId, PartitionId};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use driftless_core::engine::{Feed, FeedSource};
 use driftless_core::{Engine, NodeId, PartitionId};
 
-use crate::overview::FeedFacts;
+use crate::status::overview::FeedFacts;
 
 /// The speed of a follower is its mean over this time, which evens out short pauses.
 const WINDOW: Duration = Duration::from_secs(15);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{EngineFacts, lock};
 
 /// As many as the history has samples.
-const MOST: usize = 360;
+const MAX: usize = 360;
 
 /// The bytes that count towards the limits of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,12 +25,13 @@ impl Footprints {
     /// Notes the present footprint for the sample that ends at `at`.
     pub(crate) fn note(&self, at: u64, engines: &[EngineFacts]) {
         // All engines report the use of the whole node.
-        let Some(room) = engines.iter().find_map(|engine| engine.room) else { return };
+        let Some(headroom) = engines.iter().find_map(|engine| engine.headroom) else { return };
         let mut all = lock(&self.0);
-        if all.len() == MOST {
+        if all.len() == MAX {
             all.pop_front();
         }
-        let footprint = Footprint { memory_bytes: room.used.memory, disk_bytes: room.used.files() };
+        let footprint =
+            Footprint { memory_bytes: headroom.used.memory, disk_bytes: headroom.used.files() };
         all.push_back((at, footprint));
     }
 

@@ -1,17 +1,17 @@
-//! Whether a node is ready: the one answer behind `/health/ready`, the health service of gRPC and
+//! Whether a node is ready: the one reply behind `/health/ready`, the health service of gRPC and
 //! the line at the start.
 
 use driftless_core::NodeId;
 use driftless_core::engine::{Health, Obstacle, Outlook};
 use driftless_core::ring::Ring;
 
-use super::{KEYSPACE_OF_DOORS, NodeStatus, lock};
+use super::{KEYSPACE_OF_LISTENERS, NodeStatus, lock};
 
 impl NodeStatus {
     /// The health of this node, by the last facts of its engines.
     pub(crate) fn health(&self) -> Health {
         let engines: Vec<_> = self.vitals.iter().map(|it| lock(it).clone()).collect();
-        let mut health = self.outlook(&self.ring()).health(&engines, KEYSPACE_OF_DOORS);
+        let mut health = self.outlook(&self.ring()).health(&engines, KEYSPACE_OF_LISTENERS);
         if self.is_stopping() {
             health.obstacle = Some(Obstacle::Stopping);
         }

@@ -7,7 +7,7 @@ use driftless_core::store::{IndexState, IndexStatus};
 use driftless_core::{Engine, EngineId, Role};
 
 use super::lock;
-use crate::overview::IndexFacts;
+use crate::status::overview::IndexFacts;
 
 #[derive(Debug, Default)]
 pub(crate) struct Indexes(Mutex<BTreeMap<EngineId, OfEngine>>);

@@ -7,7 +7,7 @@ use driftless_core::NodeId;
 
 use super::{NodeStatus, lock};
 
-/// Where clients reach a member, besides its [`DoorPorts`](super::DoorPorts).
+/// Where clients reach a member, besides its [`ListenerPorts`](super::DoorPorts).
 #[derive(Debug)]
 pub(super) struct Host {
     name: String,

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 
 use super::{RecentEvent, lock};
-use crate::clock;
+use crate::system::clock;
 
 /// Events that are kept.
-const MOST: usize = 200;
+const MAX: usize = 200;
 /// Once that many are kept, a kind with this many makes room at its own cost. So a client that
 /// keeps failing to log in does not displace the other events.
-const MOST_OF_A_KIND: usize = 20;
+const MAX_OF_A_KIND: usize = 20;
 
 /// The events, oldest first.
 #[derive(Debug, Default)]
@@ -29,8 +29,8 @@ impl RecentEvents {
         let kind = xxhash_rust::xxh3::xxh3_64(&words);
         let mut all = lock(&self.0);
         let number = all.back().map_or(1, |last| last.event.number + 1);
-        if all.len() == MOST {
-            let is_frequent = all.iter().filter(|it| it.kind == kind).count() >= MOST_OF_A_KIND;
+        if all.len() == MAX {
+            let is_frequent = all.iter().filter(|it| it.kind == kind).count() >= MAX_OF_A_KIND;
             let oldest = all.iter().position(|it| it.kind == kind).filter(|_| is_frequent);
             all.remove(oldest.unwrap_or(0));
         }
@@ -55,6 +55,6 @@ mod tests {
             recent.record(format!("a login from 10.0.0.1:{port} failed"));
         }
         let all = recent.after(0);
-        assert_eq!((all.len(), all[0].number, all[MOST - 1].number), (MOST, 1, 1_001));
+        assert_eq!((all.len(), all[0].number, all[MAX - 1].number), (MAX, 1, 1_001));
     }
 }

@@ -114,8 +114,8 @@ impl DisconnectQueue {
     }
 
     fn pop(&self) -> Option<u64> {
-        let mut room = [MaybeUninit::uninit()];
-        let (events, _) = epoll::wait(&self.0, &mut room, Some(&Timespec::default())).ok()?;
+        let mut headroom = [MaybeUninit::uninit()];
+        let (events, _) = epoll::wait(&self.0, &mut headroom, Some(&Timespec::default())).ok()?;
         events.first().map(|event: &epoll::Event| event.data.u64())
     }
 }
@@ -217,7 +217,7 @@ fn of_machine(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 /// The least limit of the cgroup of this process and of those above it, in version 1 or 2. A
 /// container sees its own cgroup as the root, whatever its path is.
 fn of_cgroup(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let least = |line: &str| {
+    let min = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
         let (root, names) = if controllers.is_empty() {
             ("/sys/fs/cgroup", &["memory.max", "memory.high"][..])
@@ -231,7 +231,7 @@ fn of_cgroup(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
         // No limit is written as `max`.
         files.filter_map(|file| read(&Path::new(root).join(file))?.trim().parse::<u64>().ok()).min()
     };
-    read(Path::new("/proc/self/cgroup"))?.lines().filter_map(least).min()
+    read(Path::new("/proc/self/cgroup"))?.lines().filter_map(min).min()
 }
 
 #[cfg(test)]

@@ -5,12 +5,15 @@
 //! `File::sync_data` and `File::sync_all` already ask for `F_FULLFSYNC` instead.
 #![cfg_attr(madsim, allow(unused, reason = "the simulation has its own clock and network"))]
 
+pub mod clock;
 #[cfg(any(target_os = "macos", test))]
 mod disconnects;
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(target_os = "macos")]
 mod macos;
+pub mod ports;
+pub mod usage;
 
 #[cfg(target_os = "linux")]
 use linux as native;
@@ -116,11 +119,11 @@ mod tests {
     fn the_memory_of_this_process_is_known() {
         let used = std::hint::black_box(vec![1_u8; 8 << 20]);
         // The counters of the system may lag.
-        let least = used.len() / 2;
+        let min = used.len() / 2;
         let memory = memory_of(std::process::id()).expect("this process runs");
-        assert!(memory.resident.min(memory.peak) >= least as u64, "{memory:?}");
+        assert!(memory.resident.min(memory.peak) >= min as u64, "{memory:?}");
         let held = held(Counted::Resident).expect("the system measures it");
-        assert!((least..=held.total).contains(&held.heap), "{held:?}");
+        assert!((min..=held.total).contains(&held.heap), "{held:?}");
     }
 
     #[test]

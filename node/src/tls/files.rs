@@ -18,9 +18,9 @@ use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig}
 
 use super::trust::{AnyVerifier, ListedVerifier, NodeVerifier, PeerVerifier, is_of_version_1};
 use super::{GRPC, HTTP, NODE, Pem, TOOL_PROTOCOL};
-use crate::clock;
 use crate::error::NodeError;
 use crate::settings::{TlsFiles, TlsSettings};
+use crate::system::clock;
 
 /// The TLS configurations of a node. `None` stands for connections without TLS.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ pub(super) struct Configs {
     pub(super) to_screens: Option<Arc<ClientConfig>>,
     /// The certificate of this node.
     pub(super) own: Option<CertificateDer<'static>>,
-    /// For connections to the HTTP doors of other nodes.
+    /// For connections to the HTTP listeners of other nodes.
     pub(super) to_http: Option<Arc<ClientConfig>>,
     /// See [`super::Tls::expiries`].
     pub(super) expiries: Vec<(&'static str, u64)>,
@@ -99,7 +99,7 @@ pub(super) fn load(
             format!("{path}: nodes also show it as a client certificate, but {why}")
         });
     }
-    if settings.doors {
+    if settings.listeners {
         let shown = roots.as_ref().filter(|_| settings.clients);
         let shown = shown.map(|roots| builder.shown(files, roots)).transpose()?;
         let server = |names| Some(Arc::new(builder.server(shown.clone(), names)));

@@ -166,9 +166,9 @@ impl Tls {
         self.configs().authorities.map(|it| ("tls-ca", it)).into_iter().chain(names).collect()
     }
 
-    /// Whether the doors for clients require TLS.
-    pub fn doors(&self) -> bool {
-        self.settings.doors
+    /// Whether the listeners for clients require TLS.
+    pub fn listeners(&self) -> bool {
+        self.settings.listeners
     }
 
     /// Finds the protocol of a new connection and completes its TLS handshake. Returns `None` if
@@ -215,7 +215,7 @@ impl Tls {
             // The port's own protocol decides about unknown bytes.
             Protocol::Tls | Protocol::Unknown => matches!(port, Port::Nodes { .. }),
         };
-        match (is_node, self.settings.nodes, self.settings.doors) {
+        match (is_node, self.settings.nodes, self.settings.listeners) {
             (true, false, _) => return Some(Incoming::Node(Stream::Plain(stream))),
             (false, _, false) => return Some(Incoming::Client(Stream::Plain(stream))),
             (true, true, _) | (false, _, true) => Self::refuse(&protocol, is_node, port, &stream),
@@ -242,7 +242,7 @@ impl Tls {
     /// Whether any client of a port may use TLS.
     fn allows_tls(&self, port: Port) -> bool {
         let verifies_nodes = self.settings.nodes || self.settings.clients;
-        verifies_nodes || (self.settings.doors && port != Port::Nodes { http: false })
+        verifies_nodes || (self.settings.listeners && port != Port::Nodes { http: false })
     }
 
     async fn accept_tls(
@@ -302,8 +302,8 @@ impl Tls {
         net::connect(stream, ServerName::from(address.ip()), config).await
     }
 
-    /// Turns a connection to the HTTP door at `address` into a TLS connection, if it `has_tls`.
-    pub(crate) async fn connect_to_door(
+    /// Turns a connection to the HTTP listener at `address` into a TLS connection, if it `has_tls`.
+    pub(crate) async fn connect_to_listener(
         &self,
         stream: TcpStream,
         address: SocketAddr,
@@ -320,7 +320,7 @@ impl Tls {
 
     /// Whether that fails for lack of a CA.
     pub(crate) fn lacks_ca_for_http(&self) -> bool {
-        self.settings.doors && self.configs().to_http.is_none()
+        self.settings.listeners && self.configs().to_http.is_none()
     }
 
     fn configs(&self) -> Configs {

@@ -17,7 +17,7 @@ use crate::net;
 use crate::status::NodeStatus;
 
 /// The time limit of a trial, and the pause before failed trials are repeated.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Tls {
     /// After each reload, names the nodes to which no new link could be made, until there are none.
@@ -31,7 +31,7 @@ impl Tls {
             if reported.is_empty() {
                 self.reloaded.notified().await;
             } else {
-                let _ = timeout(PATIENCE, self.reloaded.notified()).await;
+                let _ = timeout(TIMEOUT, self.reloaded.notified()).await;
             }
             let mut unfit = Vec::new();
             for (NodeId(node), address) in others() {
@@ -62,7 +62,7 @@ impl Tls {
             stream.close_notify();
             stream.read(&mut [0]).await
         };
-        let error = timeout(PATIENCE, trial).await.ok()?.err()?;
+        let error = timeout(TIMEOUT, trial).await.ok()?.err()?;
         (error.kind() == io::ErrorKind::InvalidData).then_some(error)
     }
 }

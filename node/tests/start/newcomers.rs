@@ -7,11 +7,11 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 fn free_port() -> u16 {
-    driftless::ports::free_port().expect("the machine has free ports")
+    driftless::system::ports::free_port().expect("the machine has free ports")
 }
 
 /// Time limit for a node to stop, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The cluster knows the older of two nodes if they started this far apart.
 const APART: Duration = Duration::from_millis(1_500);
 
@@ -112,7 +112,7 @@ fn wait(child: &mut Child) -> ExitStatus {
         if let Some(status) = child.try_wait().unwrap() {
             return status;
         }
-        assert!(begun.elapsed() < PATIENCE, "the node should have stopped");
+        assert!(begun.elapsed() < TIMEOUT, "the node should have stopped");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }

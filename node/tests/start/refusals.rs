@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 fn free_port() -> u16 {
-    driftless::ports::free_port().expect("the machine has free ports")
+    driftless::system::ports::free_port().expect("the machine has free ports")
 }
 
 /// A directory that is deleted after the test.
@@ -38,10 +38,10 @@ impl Drop for Place {
 fn serve(data: &Path, flags: &[&str], variables: &[(&str, &str)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_driftless"));
     command.env_clear().arg("serve").arg("--data-dir").arg(data).args(flags);
-    for door in
+    for listener in
         ["DRIFTLESS_CLUSTER_PORT", "DRIFTLESS_LINES_PORT", "DRIFTLESS_HTTP_PORT", "GRPC_PORT"]
     {
-        command.env(door, "0");
+        command.env(listener, "0");
     }
     command.envs(variables.iter().copied()).output().unwrap()
 }

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 fn free_port() -> u16 {
-    driftless::ports::free_port().expect("the machine has free ports")
+    driftless::system::ports::free_port().expect("the machine has free ports")
 }
 
 struct Running(Child);
@@ -33,9 +33,9 @@ fn get(port: u16, path: &str) -> String {
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     let head = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
     let _ = stream.write_all(head.as_bytes());
-    let mut answer = String::new();
-    let _ = stream.read_to_string(&mut answer);
-    answer
+    let mut reply = String::new();
+    let _ = stream.read_to_string(&mut reply);
+    reply
 }
 
 /// Starts a node with these environment variables, and waits until it is ready.
@@ -133,9 +133,9 @@ fn an_interactive_start_asks_for_the_missing_settings() {
         command.arg("--data-dir").arg(place.0.join(at.to_string()));
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        // The answers of the document, after a mistake: three nodes cannot hold four copies.
-        let answers = format!("{0}\n3\n4\n{0}\n3\n2\n", at + 1);
-        child.stdin.take().unwrap().write_all(answers.as_bytes()).unwrap();
+        // The replies of the document, after a mistake: three nodes cannot hold four copies.
+        let replies = format!("{0}\n3\n4\n{0}\n3\n2\n", at + 1);
+        child.stdin.take().unwrap().write_all(replies.as_bytes()).unwrap();
         let mut said = BufReader::new(child.stdout.take().unwrap());
         let running = Running(child);
         let mut text = String::new();
@@ -215,9 +215,9 @@ fn nodes_and_http_may_share_a_port() {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     stream.write_all(b"EHLO neither one nor the other").unwrap();
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    assert_eq!(answer, b"");
+    let mut reply = Vec::new();
+    let _ = stream.read_to_end(&mut reply);
+    assert_eq!(reply, b"");
 }
 
 #[test]

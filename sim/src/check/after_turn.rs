@@ -14,7 +14,7 @@ use super::{
     match_index, promise_is_durable, repair_is_new, state_equal, state_machine_safety,
     term_monotonic, term_start_kept,
 };
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
 
 /// The checkers that read the bytes of entries.
 struct Readers<'a> {
@@ -70,8 +70,8 @@ impl Checkers {
             if !may_lack {
                 leader_completeness::check(&change, partition, found);
             }
-            let life = partition.replicas[place].life;
-            self.election_safety.leads(partition.id, new.state.term, node, life, found);
+            let boot = partition.replicas[place].boot;
+            self.election_safety.leads(partition.id, new.state.term, node, boot, found);
             self.promises.leads(&change, engine, partition);
         }
         if !partition.is_astray(node, new) {

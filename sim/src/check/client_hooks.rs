@@ -12,7 +12,7 @@ impl Checkers {
         self.found.first_mut()
     }
 
-    /// A client with the acknowledgement level `all` has got an answer.
+    /// A client with the acknowledgement level `all` has got a reply.
     pub(crate) fn all_have_writes(&mut self, client: u32) {
         let claim = Claim { client, since: self.found.at, count: 0 };
         self.waits.confirm(claim, &self.replies, &self.cluster, &mut self.found);
@@ -41,7 +41,7 @@ impl Checkers {
         self.linearizable.invoked(id, &self.history);
         self.exactly_once.invoked(id, &self.history);
         self.waiting.entry(client).or_default().push(id);
-        self.answered.push(false);
+        self.replied.push(false);
         id
     }
 
@@ -56,15 +56,15 @@ impl Checkers {
         self.linearizable.sent_to_replica(id, &self.history, |token| holds(token) == Some(true));
     }
 
-    /// An answer leaves a node in the outputs of a turn. Call this after [`Checkers::after_turn`]
-    /// of that turn, before the client gets the answer. Without this call, [`Checkers::completed`]
+    /// A reply leaves a node in the outputs of a turn. Call this after [`Checkers::after_turn`]
+    /// of that turn, before the client gets the reply. Without this call, [`Checkers::completed`]
     /// makes the same check, later and therefore less strictly.
-    pub(crate) fn answered(&mut self, at: Moment, id: OperationId, reply: &Reply) {
+    pub(crate) fn replied(&mut self, at: Moment, id: OperationId, reply: &Reply) {
         self.found.at = at;
-        self.answered[id.0 as usize] = true;
+        self.replied[id.0 as usize] = true;
         let operation = self.history.operation(id);
         let reply = &self.losses.promise(id, operation, reply.clone());
-        self.replies.answered(id, &self.history, reply, &mut self.found);
+        self.replies.replied(id, &self.history, reply, &mut self.found);
         if reply_matches_commit::took_effect(operation.kind, reply)
             && let Some(token) = reply_matches_commit::write_token(operation)
         {
@@ -72,7 +72,7 @@ impl Checkers {
         }
     }
 
-    /// The answer to a WAIT leaves a node. `since`: when the client sent it. Returns whether the
+    /// The reply to a WAIT leaves a node. `since`: when the client sent it. Returns whether the
     /// client had written anything.
     pub(crate) fn waited(&mut self, at: Moment, client: u32, since: Moment, count: i64) -> bool {
         self.found.at = at;
@@ -80,14 +80,14 @@ impl Checkers {
             let claim = Claim { client, since, count };
             self.waits.confirm(claim, &self.replies, &self.cluster, &mut self.found);
         }
-        self.waits.answered(client, since, count, &self.cluster, &mut self.found)
+        self.waits.replied(client, since, count, &self.cluster, &mut self.found)
     }
 
-    /// An answer has reached its client. [`Reply::Unknown`] stands for an error that promises
+    /// A reply has reached its client. [`Reply::Unknown`] stands for an error that promises
     /// nothing.
     pub fn completed(&mut self, at: Moment, id: OperationId, reply: Reply) {
-        if !self.answered[id.0 as usize] {
-            self.answered(at, id, &reply);
+        if !self.replied[id.0 as usize] {
+            self.replied(at, id, &reply);
         }
         self.found.at = at;
         let reply = self.losses.promise(id, self.history.operation(id), reply);
@@ -109,7 +109,7 @@ impl Checkers {
         self.linearizable.completed(id, &self.history, &self.replies, &mut self.found);
     }
 
-    /// A client has disconnected, and gets no more answers.
+    /// A client has disconnected, and gets no more replies.
     pub fn gone(&mut self, client: u32) {
         self.waits.gone(client);
         for id in self.waiting.remove(&client).unwrap_or_default() {

@@ -2,7 +2,7 @@
 //! entries of each partition.
 
 use driftless_core::ring::Ring;
-use driftless_core::{Index, Life, NodeId, PartitionId, Term};
+use driftless_core::{Boot, Index, NodeId, PartitionId, Term};
 
 use super::lost_writes::Forgotten;
 use super::observe::{Moment, NodeSet, Observed, ReplicaState, Voters};
@@ -10,8 +10,8 @@ use super::repair_is_new::LogTimes;
 use super::term_start_kept::TermStart;
 use super::terms::Terms;
 use super::{Setup, Violation, hash};
-use crate::excuse::Excuse;
-use crate::network::MOST_NODES;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::network::MAX_NODES;
 
 /// The violations found, up to a limit: a broken run violates many invariants.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ const KEPT: [&str; 17] = [
     super::election_safety::NAME,
     super::term_start_kept::NAME,
     super::promise_is_durable::NAME,
-    super::life_grows::NAME,
+    super::boot_grows::NAME,
     super::membership_lattice::NAME,
     super::members_converged::NAME,
     super::false_suspicion::NAME,
@@ -52,7 +52,7 @@ const KEPT: [&str; 17] = [
 
 impl Violations {
     /// The most violations to keep.
-    const MOST: usize = 64;
+    const MAX: usize = 64;
 
     /// No violations yet.
     pub fn new(may_lose_writes: bool) -> Self {
@@ -88,7 +88,7 @@ impl Violations {
         let is_excused = !KEPT.contains(&checker)
             && (self.has_accepted_loss
                 || Excuse::AcceptedLoss.count_if(self.predates_accepted_loss));
-        if self.list.len() < Self::MOST && !is_excused {
+        if self.list.len() < Self::MAX && !is_excused {
             self.list.push(Violation { checker, at: self.at, what: what() });
         }
     }
@@ -135,19 +135,19 @@ pub struct Replica {
     pub damage_known_in: Option<Term>,
     /// Whether its disk was restored from an old copy since its last start.
     pub put_back: bool,
-    /// The current life of its process.
-    pub life: Life,
+    /// The current boot of its process.
+    pub boot: Boot,
     /// How often its process has started.
     pub starts: u64,
     /// Its disk holds the entries up to here, whatever it reports. After a restart it counts only
-    /// what it has synced again, though its earlier life had synced more.
+    /// what it has synced again, though its earlier boot had synced more.
     pub kept: Index,
     /// Its disk held the entries up to here when it began to count as damaged while it ran.
     pub held_intact: Index,
     /// Whether its durable index is certain. After a restart it may have read its log from a cache,
     /// and must sync that first.
     pub trusted: bool,
-    /// The applied index of its earlier lives.
+    /// The applied index of its earlier boots.
     pub replay_until: Index,
     /// When it last ceased to lead.
     pub led_until: Moment,
@@ -170,7 +170,7 @@ impl Replica {
             log_times: LogTimes::default(),
             damage_known_in: None,
             put_back: false,
-            life: Life(0),
+            boot: Boot(0),
             starts: 0,
             kept: Index(0),
             held_intact: Index(0),
@@ -184,13 +184,13 @@ impl Replica {
 
     /// Its node has deleted it. After a crash it may be there again.
     pub fn delete(&mut self, at: Moment) {
-        let Self { disk_damaged, life, starts, led_until, log_times, .. } = *self;
+        let Self { disk_damaged, boot, starts, led_until, log_times, .. } = *self;
         let empty = Self::new(self.state.partition, self.node);
         let state = ReplicaState { damaged: true, ..empty.state };
         *self = Self {
             state,
             disk_damaged,
-            life,
+            boot,
             starts,
             led_until,
             log_times,
@@ -219,7 +219,7 @@ impl Replica {
         !self.state.damaged && self.has_on_disk(index, term)
     }
 
-    /// The same, or it had the entry before it learned of a life that it has missed. An earlier
+    /// The same, or it had the entry before it learned of a boot that it has missed. An earlier
     /// acknowledgement may still be on its way, and is true.
     pub(crate) fn has_held(&self, index: Index, term: Term) -> bool {
         (!self.state.damaged || index <= self.held_intact) && self.has_on_disk(index, term)
@@ -250,7 +250,7 @@ pub struct Partition {
     /// Its replicas. If it moves, every node has one here, which may never run.
     pub replicas: Vec<Replica>,
     /// By node: its position among the replicas.
-    places: [Option<u8>; MOST_NODES + 1],
+    places: [Option<u8>; MAX_NODES + 1],
     /// Committed entries, from index 1 on.
     pub committed: Vec<Committed>,
     /// First index and term of each range of committed entries. The term is that of the first

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::config::Fsync;
 use driftless_core::{
-    EngineId, Event, Index, Life, Liveness, NodeId, Outline, PartitionId, Role, Span, Term,
+    Boot, EngineId, Event, Index, Liveness, NodeId, Outline, PartitionId, Role, Span, Term,
     WallTime,
 };
 
@@ -28,7 +28,7 @@ pub(crate) struct FakeReplica {
     /// The term and vote on its disk, and its durable entries.
     hard_state: (Term, Option<NodeId>),
     disk: Vec<(Term, Vec<u8>)>,
-    life: Life,
+    boot: Boot,
 }
 
 struct List<'a>(&'a [(Term, Vec<u8>)]);
@@ -85,7 +85,7 @@ impl Fixture {
             replicas: vec![(1..=nodes).map(NodeId).collect()],
             clock_errors: ClockErrors { wall_ms: TTL_BOUND_MS, ppm: 0 },
             election_timeout: Span::millis(450),
-            patience: Span::millis(5_000),
+            request_timeout: Span::millis(5_000),
             recover_every: 1,
             fsync: Fsync::Always,
             may_lose_writes,
@@ -97,7 +97,7 @@ impl Fixture {
             matched: Vec::new(),
             hard_state: (Term(0), None),
             disk: Vec::new(),
-            life: Life(1),
+            boot: Boot(1),
         };
         let replicas = (0..nodes).map(|_| fake()).collect();
         let mut fixture = Self { checkers: Checkers::new(setup), replicas, now: Moment(0) };
@@ -149,7 +149,7 @@ impl Fixture {
 
     pub(crate) fn crash(&mut self, node: u32) {
         self.checkers.crashed(NodeId(node));
-        self.replica(node).life.0 += 1;
+        self.replica(node).boot.0 += 1;
     }
 
     pub(crate) fn recover(&mut self, node: u32) {
@@ -157,7 +157,7 @@ impl Fixture {
         let log = List(&fake.entries);
         let seen = Observed { state: fake.state, matched: &[], log: &log };
         self.checkers.found.at = self.now;
-        self.checkers.started(NodeId(node), ENGINE, fake.life, &seen);
+        self.checkers.started(NodeId(node), ENGINE, fake.boot, &seen);
     }
 
     pub(crate) fn damage_disk(&mut self, node: u32) {
@@ -192,16 +192,16 @@ impl Fixture {
             state.role = Role::Leader;
             state.term = Term(term);
         });
-        self.answer_probes();
+        self.reply_to_probes();
     }
 
     /// A node sends something, and its disk is checked.
     pub(crate) fn sample(&mut self, node: u32) {
         self.checkers.promises.sent(NodeId(node), ENGINE, 1);
-        self.answer_probes();
+        self.reply_to_probes();
     }
 
-    fn answer_probes(&mut self) {
+    fn reply_to_probes(&mut self) {
         while let Some(probe) = self.checkers.next_disk_probe() {
             let (DiskProbe::Replicas(node, _) | DiskProbe::HardState(node, ..)) = probe;
             let fake = &self.replicas[node.0 as usize - 1];
@@ -296,7 +296,7 @@ impl Fixture {
         self.checkers.invoked(self.now, 0, &call)
     }
 
-    pub(crate) fn answered(&mut self, id: OperationId, reply: Reply) {
+    pub(crate) fn replied(&mut self, id: OperationId, reply: Reply) {
         self.now.0 += 1_000;
         self.checkers.completed(self.now, id, reply);
     }
@@ -304,10 +304,10 @@ impl Fixture {
     /// The client reads the key `k`, and gets this reply.
     pub(crate) fn gets(&mut self, reply: Reply) {
         let read = self.asks(Kind::Get, "k", b"");
-        self.answered(read, reply);
+        self.replied(read, reply);
     }
 
-    /// The client gets the answer to a WAIT.
+    /// The client gets the reply to a WAIT.
     pub(crate) fn waited(&mut self, count: i64) -> bool {
         let since = self.now;
         self.now.0 += 1_000;

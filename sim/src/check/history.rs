@@ -61,7 +61,7 @@ pub struct Call<'a> {
     pub number: i64,
 }
 
-/// The answer to an operation.
+/// The reply to an operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reply {
     /// `+OK`.
@@ -114,7 +114,7 @@ pub struct Operation {
     pub client: u32,
     /// When the request left the client.
     pub invoked_at: Moment,
-    /// When the answer arrived, if it did.
+    /// When the reply arrived, if it did.
     pub completed_at: Option<Moment>,
     /// The kind of operation.
     pub kind: Kind,
@@ -124,9 +124,9 @@ pub struct Operation {
     pub argument: Vec<u8>,
     /// The increment, the time to live in milliseconds, or the allowed staleness in nanoseconds.
     pub number: i64,
-    /// The answer; [`Reply::Unknown`] before it arrives.
+    /// The reply; [`Reply::Unknown`] before it arrives.
     pub reply: Reply,
-    /// Whether its client has disconnected, so that no answer is due.
+    /// Whether its client has disconnected, so that no reply is due.
     pub gone: bool,
 }
 
@@ -145,7 +145,7 @@ impl Operation {
         }
     }
 
-    /// Whether its answer tells what happened, so that an order must explain it.
+    /// Whether its reply tells what happened, so that an order must explain it.
     pub(crate) fn is_known(&self) -> bool {
         let vague = match self.reply {
             Reply::Unknown | Reply::Refused => true,
@@ -184,7 +184,7 @@ impl History {
         id
     }
 
-    /// Records an answer.
+    /// Records a reply.
     pub fn completed(&mut self, at: Moment, id: OperationId, reply: Reply) {
         let operation = &mut self.operations[id.0 as usize];
         assert!(operation.completed_at.is_none(), "an operation is answered once");
@@ -193,12 +193,12 @@ impl History {
         operation.reply = reply;
     }
 
-    /// Records that no answer is due any more.
+    /// Records that no reply is due any more.
     pub fn gone(&mut self, id: OperationId) {
         self.operations[id.0 as usize].gone = true;
     }
 
-    /// Records that an answer promises nothing after all, unless it is a refusal.
+    /// Records that a reply promises nothing after all, unless it is a refusal.
     pub(super) fn void(&mut self, id: OperationId) {
         let operation = &mut self.operations[id.0 as usize];
         if !operation.refused() {
@@ -206,7 +206,7 @@ impl History {
         }
     }
 
-    /// Replaces an answer after the fact.
+    /// Replaces a reply after the fact.
     #[cfg(test)]
     pub(super) fn replace_reply(&mut self, id: OperationId, reply: Reply) {
         self.operations[id.0 as usize].reply = reply;
@@ -254,7 +254,7 @@ impl History {
     }
 
     /// The same with its reply.
-    pub(crate) fn show_answered(&self, operation: &Operation) -> String {
+    pub(crate) fn show_replied(&self, operation: &Operation) -> String {
         format!("{} gets {}", self.show(operation), operation.reply.show())
     }
 
@@ -276,7 +276,7 @@ impl History {
                 && !std::ptr::eq(*it, stuck)
         };
         let show = |it: &Operation| {
-            format!("{} (sent at {} us)", self.show_answered(it), it.invoked_at.0 / 1_000)
+            format!("{} (sent at {} us)", self.show_replied(it), it.invoked_at.0 / 1_000)
         };
         let latest: Vec<_> = on_key.rev().filter(matters).take(4).map(show).collect();
         format!(

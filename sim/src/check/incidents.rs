@@ -42,14 +42,14 @@ struct Partition {
     end: Option<(Index, Moment)>,
     /// The present locks, or the next ones, have entered the log after this.
     free: Moment,
-    /// When it has last been held up by the same locks for a whole patience.
+    /// When it has last been held up by the same locks for a whole timeout.
     stuck: Moment,
     /// Since when its leader has spared a full disk.
     spares_since: Option<Moment>,
     long_sparing: Option<LongSparing>,
 }
 
-/// A leader that has spared full disks for a whole patience.
+/// A leader that has spared full disks for a whole timeout.
 #[derive(Debug)]
 pub(crate) struct LongSparing {
     pub(crate) leader: NodeId,
@@ -65,7 +65,7 @@ struct EngineState {
     switched: Moment,
     /// Since when its ring has paused commands for a cutover.
     paused: Option<Moment>,
-    /// When that pause has last been older than the patience.
+    /// When that pause has last been older than the timeout.
     stuck_cutover: Option<Moment>,
     /// The last applied entry of each log, and whether others follow.
     ends: BTreeMap<PartitionId, (Index, bool)>,
@@ -80,7 +80,7 @@ impl Incidents {
         at: Moment,
         place: (usize, usize),
         engine: &Engine,
-        patience: Span,
+        request_timeout: Span,
     ) {
         let own = self.engines.entry(place).or_default();
         let first = engine.ring().partitioning().first();
@@ -88,7 +88,7 @@ impl Incidents {
             own.switched = at;
         }
         own.paused = engine.ring().pause().map(|_| own.paused.unwrap_or(at));
-        if own.paused.is_some_and(|since| at.0 - since.0 >= patience.0 * 2 / 3) {
+        if own.paused.is_some_and(|since| at.0 - since.0 >= request_timeout.0 * 2 / 3) {
             own.stuck_cutover = Some(at);
         }
         for &id in engine.finished() {
@@ -102,7 +102,7 @@ impl Incidents {
             {
                 own.log_lost = at;
             }
-            self.partitions.entry(id).or_default().follow(at, &view, patience);
+            self.partitions.entry(id).or_default().follow(at, &view, request_timeout);
         }
     }
 
@@ -120,7 +120,7 @@ impl Incidents {
         self.partitions.values().map(|it| it.sealed.0).max().unwrap_or_default()
     }
 
-    /// When the locks of a partition have last been older than the patience.
+    /// When the locks of a partition have last been older than the timeout.
     pub(crate) fn stuck(&self, id: PartitionId) -> Option<Moment> {
         self.partitions.get(&id).map(|it| it.stuck)
     }
@@ -135,7 +135,7 @@ impl Incidents {
         self.partitions.get(&id).map(|it| it.corrupt)
     }
 
-    /// When a node has last been in a cutover for longer than the patience.
+    /// When a node has last been in a cutover for longer than the timeout.
     pub(crate) fn stuck_cutover(&self, node: usize) -> Option<Moment> {
         self.latest(node, |it| it.stuck_cutover)
     }
@@ -156,12 +156,12 @@ impl Incidents {
 }
 
 impl Partition {
-    fn follow(&mut self, at: Moment, view: &ReplicaView<'_>, patience: Span) {
+    fn follow(&mut self, at: Moment, view: &ReplicaView<'_>, request_timeout: Span) {
         self.pace.follow(at, view);
         self.corrupt = if view.corrupt { at } else { self.corrupt };
         let store = view.store();
         // Clocks may run fast by a third.
-        let is_overdue = at.0 - self.free.0 >= patience.0 * 2 / 3;
+        let is_overdue = at.0 - self.free.0 >= request_timeout.0 * 2 / 3;
         if view.role != Role::Leader && !store.is_sealed() {
             // While a long write holds the leader up, only followers show the locks behind it.
             if is_overdue && view.applied >= self.applied && store.has_locks() {
@@ -190,7 +190,7 @@ impl Partition {
             if core::mem::replace(&mut self.is_handed_over, view.has_ordered()) {
                 self.handed_over = at;
             }
-            self.follow_sparing(at, view, patience);
+            self.follow_sparing(at, view, request_timeout);
         }
         if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {
             self.free = since;
@@ -202,9 +202,10 @@ impl Partition {
         }
     }
 
-    fn follow_sparing(&mut self, at: Moment, view: &ReplicaView<'_>, patience: Span) {
+    fn follow_sparing(&mut self, at: Moment, view: &ReplicaView<'_>, request_timeout: Span) {
         self.spares_since = view.spared().next().map(|_| self.spares_since.unwrap_or(at));
-        let is_long = self.spares_since.is_some_and(|since| at.0 - since.0 >= patience.0 * 2 / 3);
+        let is_long =
+            self.spares_since.is_some_and(|since| at.0 - since.0 >= request_timeout.0 * 2 / 3);
         if let Some(leader) = view.leader.filter(|_| is_long) {
             let spared = view.spared().collect();
             self.long_sparing = Some(LongSparing { leader, spared, until: at });

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::engine::part_of_batch;
-use driftless_core::room::Policy;
+use driftless_core::headroom::Policy;
 use driftless_core::store::{Store, Version};
 use driftless_core::{Index, Key, Keyspace, NodeId, PartitionId, Term};
 
@@ -12,7 +12,7 @@ use super::history::{KeyId, Kind, Operation, OperationId, Reply};
 use super::observe::Moment;
 use super::reply_matches_commit::write_token;
 use super::{Checkers, evicts_by_policy};
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 impl Checkers {
     /// The evictions and the lost writes so far.
@@ -32,7 +32,7 @@ impl Checkers {
     }
 
     /// A write is answered at the level `local`, so it may be lost with its leader.
-    pub(crate) fn answered_by_leader(&mut self, id: OperationId) {
+    pub(crate) fn replied_by_leader(&mut self, id: OperationId) {
         let token = write_token(self.history.operation(id));
         if token.and_then(|token| self.replies.copies(token)).is_none() {
             Excuse::LocalAck.count();
@@ -117,7 +117,7 @@ pub(crate) struct Losses {
     lost: Vec<LostEnd>,
     /// Until when each replica has run with lost entries that it had applied.
     astray: BTreeMap<(PartitionId, NodeId), Moment>,
-    /// The operations whose answers promise nothing.
+    /// The operations whose replies promise nothing.
     void: BTreeSet<OperationId>,
     /// When a write of each key was last lost.
     keys: BTreeMap<KeyId, Moment>,
@@ -146,13 +146,13 @@ impl Losses {
     }
 
     /// Whether that may be a write that was sent and answered at these moments.
-    pub(crate) fn has_lost_between(&self, name: &str, sent: Moment, answered: Moment) -> bool {
-        self.lost.iter().any(|end| end.span.0 <= answered && sent <= end.span.1 && end.names(name))
+    pub(crate) fn has_lost_between(&self, name: &str, sent: Moment, replied: Moment) -> bool {
+        self.lost.iter().any(|end| end.span.0 <= replied && sent <= end.span.1 && end.names(name))
     }
 
     /// The same, and counts the excuse. The empty name stands for any key.
-    pub(crate) fn excuses(&self, name: &str, (sent, answered): Flight) -> bool {
-        Excuse::LostWrite.count_if(self.has_lost_between(name, sent, answered))
+    pub(crate) fn excuses(&self, name: &str, (sent, replied): Flight) -> bool {
+        Excuse::LostWrite.count_if(self.has_lost_between(name, sent, replied))
     }
 
     /// A number that grows with each loss of entries that name a key. The empty name fits all.
@@ -226,12 +226,12 @@ impl Losses {
         self.keys.insert(key, at);
     }
 
-    /// The answer to an operation promises nothing, unless it is a refusal.
+    /// The reply to an operation promises nothing, unless it is a refusal.
     pub(super) fn voids(&mut self, id: OperationId) {
         self.void.insert(id);
     }
 
-    /// What an answer promises. A stale read may show a time before a loss.
+    /// What a reply promises. A stale read may show a time before a loss.
     pub(super) fn promise(&self, id: OperationId, operation: &Operation, reply: Reply) -> Reply {
         let is_older = |lost: &Moment| operation.earliest() <= *lost;
         let is_void = self.void.contains(&id)

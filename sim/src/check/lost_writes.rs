@@ -1,7 +1,7 @@
 //! Follows the loss of committed entries where they are acknowledged before they are synced.
 //!
 //! A leader may lack an entry only if some replica has really lost it in a power cut. A log that a
-//! replica gives up for a leader is no excuse. From such an election on, the answers that depend on
+//! replica gives up for a leader is no excuse. From such an election on, the replies that depend on
 //! the lost entries promise nothing. Once the leader commits, the checkers drop those entries and
 //! follow its log. All other answers, entries and replicas are checked as in any run.
 
@@ -13,7 +13,7 @@ use super::cluster_view::{Partition, Replica};
 use super::history::{KeyId, OperationId};
 use super::observe::{Observed, ReplicaState};
 use super::{Checkers, Moment};
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// What the replicas of one partition have lost.
 #[derive(Debug, Default)]
@@ -126,15 +126,15 @@ impl Checkers {
         let Some(first) = first.filter(|first| partition.forgotten.covers(*first)) else {
             return false;
         };
-        self.void_answers(id, first, state.term);
+        self.void_replies(id, first, state.term);
         if commits {
             self.roll_back(id, first, state.term);
         }
         begins
     }
 
-    /// Voids the answers on each key that the entries from an index on may have changed.
-    fn void_answers(&mut self, id: PartitionId, from: Index, term: Term) {
+    /// Voids the replies on each key that the entries from an index on may have changed.
+    fn void_replies(&mut self, id: PartitionId, from: Index, term: Term) {
         let since = self.losses.lacks(self.found.at, (id, from, term));
         self.void_since(id, (from, self.losses.last_before(id, term)), (since, Excuse::LostWrite));
     }
@@ -213,7 +213,7 @@ impl Checkers {
         let partition = self.cluster.partition_mut(id).expect("it has a replica");
         let term = partition.committed(from).expect("another entry is there").term;
         partition.forgotten.given_up.push((from, term));
-        self.void_answers(id, from, term);
+        self.void_replies(id, from, term);
     }
 
     /// Drops the committed entries from an index on. Those of a leader of `term` replace them.

@@ -18,7 +18,6 @@ pub mod terms;
 pub(crate) mod wire;
 
 mod after_turn;
-mod answers;
 mod client_hooks;
 mod cluster;
 mod consensus;
@@ -27,6 +26,7 @@ mod fixture;
 pub mod hash;
 pub mod model;
 mod replica_events;
+mod replies;
 pub(crate) mod resp;
 pub(crate) mod start;
 
@@ -36,20 +36,20 @@ use std::sync::Arc;
 
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::config::Fsync;
+use driftless_core::headroom::Policy;
 use driftless_core::ring::Ring;
-use driftless_core::room::Policy;
 use driftless_core::{
     DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, NodeId, Now, Outline, Outputs,
     PartitionId, Span, Term, WallTime,
 };
 
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 use acl_enforced::{AclEnforced, CarriedOut};
+use boot_grows::BootGrows;
 use cluster_view::{ClusterView, Violations};
 use election_safety::ElectionSafety;
 use exactly_once::ExactlyOnce;
 use false_suspicion::FalseSuspicion;
-use life_grows::LifeGrows;
 use linearizable::Linearizable;
 use liveness::Heal;
 use log_matching::LogMatching;
@@ -61,26 +61,12 @@ use users_known::UsersKnown;
 use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
-pub(crate) use answers::{
-    acl_enforced, appended_once, as_documented, bounded, cache_is_fresh, error_fits, exactly_once,
-    heard, holds_everywhere, linearizable, one_holder, one_moment, popped, unix_time_kept,
-    users_known, wait_is_true, waiter_first, whole_answer, whole_transaction,
-};
-pub use answers::{
-    as_modelled, delivered, evicts_by_policy, reply_matches_commit, search, ttl_bounds,
-    watch_guarantees,
-};
-pub(crate) use answers::{
-    full_refuses, guarded, hard_limit, load_holds_writes, one_server, read_after_wait,
-    retry_is_safe, short_cursors, sizes, stays_connected, strictly_serializable, timers, ttl_kept,
-    victims,
-};
 pub(crate) use cluster::{
     arrivals_fit, catches_up, index_is_derived, majority_goes_on, older_node, short_turns,
     within_budget,
 };
 pub(crate) use cluster::{
-    false_suspicion, life_grows, members_converged, membership_lattice, message_loop, one_owner,
+    boot_grows, false_suspicion, members_converged, membership_lattice, message_loop, one_owner,
     restraint,
 };
 pub use cluster::{liveness, rings};
@@ -98,6 +84,20 @@ pub(crate) use model::wall_clocks;
 pub use model::{batch, register_model};
 pub use observe::{Moment, Observed, ReplicaState};
 pub(crate) use promise_is_durable::DiskProbe;
+pub(crate) use replies::{
+    acl_enforced, appended_once, as_documented, bounded, cache_is_fresh, error_fits, exactly_once,
+    heard, holds_everywhere, linearizable, one_holder, one_moment, popped, unix_time_kept,
+    users_known, wait_is_true, waiter_first, whole_reply, whole_transaction,
+};
+pub use replies::{
+    as_modelled, delivered, evicts_by_policy, reply_matches_commit, search, ttl_bounds,
+    watch_guarantees,
+};
+pub(crate) use replies::{
+    full_refuses, guarded, hard_limit, load_holds_writes, one_server, read_after_wait,
+    retry_is_safe, short_cursors, sizes, stays_connected, strictly_serializable, timers, ttl_kept,
+    victims,
+};
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,8 +129,8 @@ pub struct Setup {
     pub clock_errors: ttl_bounds::ClockErrors,
     /// The shortest time without heartbeats before a follower campaigns.
     pub election_timeout: Span,
-    /// The longest time after the heal that an operation may wait for its answer.
-    pub patience: Span,
+    /// The longest time after the heal that an operation may wait for its reply.
+    pub request_timeout: Span,
     /// After this number of turns that sent something, the sender's disk is recovered and compared;
     /// 0 for never. Elections cause such checks in any case.
     pub recover_every: u32,
@@ -173,8 +173,8 @@ pub struct Checkers {
     history: History,
     /// Unanswered operations of each client.
     waiting: BTreeMap<u32, Vec<OperationId>>,
-    /// By operation: whether its answer was checked when it left the node.
-    answered: Vec<bool>,
+    /// By operation: whether its reply was checked when it left the node.
+    replied: Vec<bool>,
     /// The end of the faults, if the replicas have to converge after it.
     pub(crate) heal: Option<Heal>,
     searched: Searched,
@@ -188,12 +188,12 @@ pub struct Checkers {
     linearizable: Linearizable,
     exactly_once: ExactlyOnce,
     ttl_bounds: TtlBounds,
-    log_pace: answers::log_pace::LogPace,
+    log_pace: replies::log_pace::LogPace,
     pub(crate) ttl_kept: ttl_kept::TtlKept,
     pub(crate) membership: MembershipLattice,
     pub(crate) false_suspicion: FalseSuspicion,
     gossip: gossip::Gossip,
-    lives: LifeGrows,
+    boots: BootGrows,
     /// The newest ring.
     ring: Option<Arc<Ring>>,
     has_lost_rings: bool,
@@ -221,7 +221,7 @@ impl Checkers {
             cluster: ClusterView::new(&setup),
             history: History::default(),
             waiting: BTreeMap::new(),
-            answered: Vec::new(),
+            replied: Vec::new(),
             heal: None,
             searched: Searched::default(),
             election_safety: ElectionSafety::default(),
@@ -234,12 +234,12 @@ impl Checkers {
             linearizable: Linearizable::default(),
             exactly_once: ExactlyOnce::default(),
             ttl_bounds: TtlBounds::new(setup.clock_errors),
-            log_pace: answers::log_pace::LogPace::default(),
+            log_pace: replies::log_pace::LogPace::default(),
             ttl_kept: ttl_kept::TtlKept::default(),
             membership: MembershipLattice::default(),
             false_suspicion: FalseSuspicion::default(),
             gossip: gossip::Gossip::default(),
-            lives: LifeGrows::default(),
+            boots: BootGrows::default(),
             ring: None,
             has_lost_rings: false,
             owners: one_owner::OneOwner::default(),
@@ -334,16 +334,16 @@ impl Checkers {
             self.users.goes_by(node, id, place, digest, &mut self.found);
         }
         for op in &out.disk.ops {
-            let is_of_this_life = match *op {
-                // The number of a life is that of its first segment. Earlier segments are only
+            let is_of_this_boot = match *op {
+                // The number of a boot is that of its first segment. Earlier segments are only
                 // being read again.
                 DiskOp::Sync { file: FileId::Segment(number), .. } => {
-                    number >= engine.life().number()
+                    number >= engine.boot().number()
                 }
                 DiskOp::Report { .. } => true,
                 _ => false,
             };
-            if is_of_this_life && self.lives.syncs(node, id) {
+            if is_of_this_boot && self.boots.syncs(node, id) {
                 for partition in engine.partitions() {
                     self.trust(partition, node);
                 }
@@ -433,9 +433,9 @@ impl Checkers {
         self.log_pace.started(node);
         self.rounds.started(node);
         self.wire.started(node);
-        let life = engine.life();
+        let boot = engine.boot();
         let disk_damaged = self.cluster.on_node(node).any(|replica| replica.disk_damaged);
-        self.lives.started(node, id, life, disk_damaged, &mut self.found);
+        self.boots.started(node, id, boot, disk_damaged, &mut self.found);
         self.follow_ring(engine.ring());
         let keeper = self.users_partition();
         let commit =
@@ -443,7 +443,7 @@ impl Checkers {
         self.users.started(node, id, (keeper, commit));
         for partition in engine.partitions() {
             if let Some(view) = engine.view(partition) {
-                self.started(node, id, life, &Observed::of(&view));
+                self.started(node, id, boot, &Observed::of(&view));
             }
         }
     }
@@ -461,7 +461,7 @@ impl Checkers {
             }
         }
         self.wiped.retain(|it| *it != node);
-        self.lives.disk_damaged(node);
+        self.boots.disk_damaged(node);
     }
 
     /// Number of entries committed since a fault damaged the disk of a replica.
@@ -525,8 +525,8 @@ impl Checkers {
         liveness::terms_bounded(&self.cluster, self.setup.election_timeout, &mut self.found);
         if let Some(heal) = &self.heal {
             liveness::check(heal, &self.cluster, &mut self.found);
-            let patience = self.setup.patience;
-            liveness::answered(&self.history, &self.cluster, heal, patience, &mut self.found);
+            let request_timeout = self.setup.request_timeout;
+            liveness::replied(&self.history, &self.cluster, heal, request_timeout, &mut self.found);
         }
         if let Some(what) = self.members_apart() {
             self.found.report(members_converged::NAME, || what);

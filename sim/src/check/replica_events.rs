@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::ring::{Phase, Ring};
-use driftless_core::{Engine, EngineId, Event, Index, Life, NodeId, PartitionId};
+use driftless_core::{Boot, Engine, EngineId, Event, Index, NodeId, PartitionId};
 
 use super::{Checkers, Observed, config_overlap};
 
@@ -17,7 +17,7 @@ impl Checkers {
     ) {
         match *event {
             Event::Leading { partition, term } => {
-                self.election_safety.leads(partition, term, node, engine.life(), &mut self.found);
+                self.election_safety.leads(partition, term, node, engine.boot(), &mut self.found);
                 self.ttl_bounds.leads(self.found.at);
             }
             Event::SnapshotInstalled { partition, index } => self.replaced(partition, node, index),
@@ -39,7 +39,7 @@ impl Checkers {
             Event::ReplicaCreated { partition } if !engine.ring().is_eventual(partition) => {
                 let view = engine.view(partition).expect("it was just created");
                 self.deleted(partition, node, false);
-                self.started(node, id, engine.life(), &Observed::of(&view));
+                self.started(node, id, engine.boot(), &Observed::of(&view));
             }
             Event::ReplicaDeleted { partition } => self.deleted(partition, node, true),
             Event::RingChanged { .. } => self.follow_ring(engine.ring()),
@@ -93,14 +93,14 @@ impl Checkers {
         partition.replicas[place].delete(self.found.at);
     }
 
-    /// A replica was recovered in a new life.
-    pub(super) fn started(&mut self, node: NodeId, id: EngineId, life: Life, new: &Observed<'_>) {
+    /// A replica was recovered in a new boot.
+    pub(super) fn started(&mut self, node: NodeId, id: EngineId, boot: Boot, new: &Observed<'_>) {
         let partition = self.cluster.partition_mut(new.state.partition);
         if let Some(replica) = partition.and_then(|partition| {
             let place = partition.place(node)?;
             partition.replicas.get_mut(place)
         }) {
-            replica.life = life;
+            replica.boot = boot;
             replica.starts += 1;
         }
         self.look(node, id, new, true);
@@ -120,13 +120,13 @@ impl Checkers {
         }
     }
 
-    /// An engine has learnt that its disk had lost state, and continues as a new life.
+    /// An engine has learnt that its disk had lost state, and continues as a new boot.
     fn forgot(&mut self, node: NodeId, id: EngineId, engine: &Engine) {
-        self.lives.started(node, id, engine.life(), true, &mut self.found);
+        self.boots.started(node, id, engine.boot(), true, &mut self.found);
         for id in engine.partitions() {
             let Some(partition) = self.cluster.partition_mut(id) else { continue };
             if let Some(place) = partition.place(node) {
-                partition.replicas[place].life = engine.life();
+                partition.replicas[place].boot = engine.boot();
             }
         }
     }

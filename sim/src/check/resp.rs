@@ -6,7 +6,7 @@ use crate::check::Reply;
 
 /// One reply of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum Parsed {
     /// Anything but an array.
     One(Reply),
     /// An array of replies.
@@ -15,10 +15,10 @@ pub(crate) enum Answer {
 
 /// Parses the reply at the start of `bytes`. Returns it, whether it was an error, and its length.
 /// Servers send whole replies.
-pub(crate) fn take(bytes: &[u8]) -> Result<(Answer, bool, usize), String> {
+pub(crate) fn take(bytes: &[u8]) -> Result<(Parsed, bool, usize), String> {
     if !matches!(bytes.first(), Some(b'*' | b'>')) {
         let (reply, used) = one(bytes)?;
-        return Ok((Answer::One(reply), bytes[0] == b'-', used));
+        return Ok((Parsed::One(reply), bytes[0] == b'-', used));
     }
     let (count, mut used) = number(bytes)?;
     let mut replies = Vec::new();
@@ -37,7 +37,7 @@ pub(crate) fn take(bytes: &[u8]) -> Result<(Answer, bool, usize), String> {
         replies.push(reply);
         used += length;
     }
-    Ok((Answer::Many(replies), false, used))
+    Ok((Parsed::Many(replies), false, used))
 }
 
 fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
@@ -112,8 +112,8 @@ fn number(bytes: &[u8]) -> Result<(i64, usize), String> {
 pub(crate) fn show(bytes: &[u8]) -> String {
     match take(bytes) {
         Ok((_, true, used)) => String::from_utf8_lossy(&bytes[..used - 2]).into_owned(),
-        Ok((Answer::One(reply), ..)) => show_one(&reply),
-        Ok((Answer::Many(replies), ..)) => {
+        Ok((Parsed::One(reply), ..)) => show_one(&reply),
+        Ok((Parsed::Many(replies), ..)) => {
             let parts: Vec<_> = replies.iter().map(show_one).collect();
             format!("[{}]", parts.join(", "))
         }
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_read_one_by_one() {
+    fn replies_are_read_one_by_one() {
         let mut bytes: &[u8] =
             b"+OK\r\n:-7\r\n$3\r\na\rb\r\n$-1\r\n-TRYAGAIN x\r\n*2\r\n$1\r\nv\r\n*1\r\n:1\r\n_\r\n";
         let mut shown = Vec::new();

@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 
 use crate::connections::Clients;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::event::SimEvent;
-use crate::queue::{MS, Time};
 
 /// How often a client acts in an ambush. The first act usually connects.
 const AMBUSH_ACTS: u8 = 5;
@@ -70,7 +70,7 @@ impl Ambush {
 impl Clients<'_> {
     /// About half of the generated clients lie in wait at a node.
     pub(crate) fn begin_ambush(&mut self, node: usize, span: Time) {
-        let dice = self.machines.chances.plan.bits();
+        let dice = self.machines.rngs.plan.bits();
         let until = self.machines.now + span;
         let order = Order { node, until, acts: AMBUSH_ACTS, is_rush: false };
         let chosen = (0..self.connections.clients.len()).filter(|it| self.lot(*it, dice) < 128);
@@ -79,7 +79,7 @@ impl Clients<'_> {
 
     /// The generated clients that are free act at once, about a quarter of them at this node.
     pub(crate) fn begin_rush(&mut self, node: usize) {
-        let dice = self.machines.chances.plan.bits();
+        let dice = self.machines.rngs.plan.bits();
         self.rush(node, dice);
     }
 

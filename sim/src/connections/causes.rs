@@ -11,7 +11,7 @@ use crate::check::{Moment, OperationId, within_budget};
 use crate::connections::client::{Pending, role};
 use crate::connections::route::Route;
 use crate::connections::{Clients, reply};
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 
 /// How long an eventual replica may take to catch up after a fault: lost summaries are repeated
 /// after up to eight seconds.
@@ -43,9 +43,9 @@ impl Clients<'_> {
             self.connections.features.selected(client, reply);
         }
         let state = &mut self.connections[client];
-        state.answered_at = self.machines.now;
+        state.replied_at = self.machines.now;
         if is_write {
-            state.write_answered_at = Some(self.machines.now);
+            state.write_replied_at = Some(self.machines.now);
         }
         if name == Some("backup|begin") {
             state.backup_since = since;
@@ -57,7 +57,7 @@ impl Clients<'_> {
 
     /// Whether a command has waited as long as one waits for a leader, by the fastest clock.
     pub(crate) fn has_waited(&self, pending: &Pending) -> bool {
-        self.longest_since(pending.since) >= self.options.timing.patience.0
+        self.longest_since(pending.since) >= self.options.timing.request_timeout.0
     }
 
     /// The time since a moment, by the fastest clock.
@@ -87,11 +87,11 @@ impl Clients<'_> {
         let corrupt =
             consensus.clone().filter_map(|id| incidents.corrupt(*id)).max().unwrap_or_default();
         let node = state.node;
-        let earlier = pending.since.saturating_sub(options.timing.patience.0);
+        let earlier = pending.since.saturating_sub(options.timing.request_timeout.0);
         let has_limit = options.pressure.is_some() || within_budget::applies(&options.limits);
         match cause {
             Seen::LongWait => self.has_waited(pending),
-            Seen::Idle => machines.now - state.answered_at >= options.timing.patience.0,
+            Seen::Idle => machines.now - state.replied_at >= options.timing.request_timeout.0,
             Seen::Outage => consensus.any(|id| self.has_had_outage(node, *id, sent.0)),
             Seen::EarlierOutage => consensus.any(|id| self.has_had_outage(node, *id, earlier)),
             Seen::AnyOutage => {
@@ -116,9 +116,9 @@ impl Clients<'_> {
             Seen::ReplicaBehind => eventual
                 .any(|id| self.has_lost_replica(node, *id, sent.0.saturating_sub(CATCHES_UP))),
             Seen::ForwardLost => eventual.any(|id| self.may_have_lost_forward(node, *id, sent.0)),
-            Seen::NewLife => eventual.any(|id| self.has_begun_life(node, *id, sent.0)),
+            Seen::NewBoot => eventual.any(|id| self.has_begun_boot(node, *id, sent.0)),
             Seen::Write => {
-                state.write_answered_at >= Some(sent.0) || state.pending.iter().any(writes)
+                state.write_replied_at >= Some(sent.0) || state.pending.iter().any(writes)
             }
             Seen::LaterWrite => later.any(|it| self.may_be_committed(it)),
             Seen::LaterCommandLost => {
@@ -167,7 +167,7 @@ impl Clients<'_> {
         let leaders = || route.consensus.iter().filter_map(|id| machines.leader(*id));
         let is_small = are_low(&options.limits)
             || leaders().any(|node| are_low(&machines.engine_config(node, 0, options).limits));
-        let has_moved = self.connections.clients.iter().any(|it| it.answered_at > pending.since);
+        let has_moved = self.connections.clients.iter().any(|it| it.replied_at > pending.since);
         // The simulator makes some long commands take seconds.
         let mut engines = leaders().flat_map(|node| &machines.nodes[node].threads);
         is_small && (has_moved || engines.any(|it| !it.work.is_empty()))
@@ -185,13 +185,13 @@ impl Clients<'_> {
     /// to get them.
     fn are_users_out_of_reach(&self, client: usize, pending: &Pending) -> bool {
         let machines = &*self.machines;
-        let patience = self.options.timing.patience.0;
+        let timeout = self.options.timing.request_timeout.0;
         let place @ (node, _) = self.connections.place_of(client);
         let is_loading = self.connections.readiness.of(place, machines).is_some_and(|it| {
             it.loaded.is_none_or(|at| at >= pending.since)
-                && self.longest_since(it.started) >= patience
+                && self.longest_since(it.started) >= timeout
         });
-        let since = pending.since.saturating_sub(patience);
+        let since = pending.since.saturating_sub(timeout);
         let is_out = |id| self.has_had_outage(node, id, since);
         let first = machines.partitioning().first();
         // The partition that kept the users before a cutover was sealed, and so answered nobody.

@@ -1,4 +1,4 @@
-//! One client, and the commands for whose answers it waits.
+//! One client, and the commands for whose replies it waits.
 
 use std::any::Any;
 use std::collections::{BTreeSet, VecDeque};
@@ -11,11 +11,11 @@ use crate::check::OperationId;
 use crate::check::as_modelled::Sent;
 use crate::check::guarded::Guarded;
 use crate::check::retry_is_safe::RetryIsSafe;
-use crate::check::whole_answer::KeySet;
+use crate::check::whole_reply::KeySet;
 use crate::connections::commands::UsersInForce;
 use crate::connections::exchange::Excerpt;
 use crate::connections::features::Uses;
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 use crate::trace::transcript::Place;
 
 /// The bits of a client's role. They key its random numbers, so a change alters all seeds.
@@ -33,7 +33,7 @@ pub(crate) mod role {
     pub(crate) const TIMERS: u32 = 1 << 10;
 }
 
-/// A value that travels with a command. Its type decides which workload gets the answer.
+/// A value that travels with a command. Its type decides which workload gets the reply.
 pub(crate) trait Tag: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {}
 
 /// A connection that has ended.
@@ -59,7 +59,7 @@ pub(crate) struct Client {
     pub(crate) pending: VecDeque<Pending>,
     pub(crate) retries: RetryIsSafe,
     pub(crate) guard: Guarded,
-    /// The beginning of an answer whose rest has not come yet.
+    /// The beginning of a reply whose rest has not come yet.
     pub(crate) partial: Vec<u8>,
     /// The name in a scenario, which then decides what this client sends.
     pub(crate) name: Option<String>,
@@ -85,19 +85,19 @@ pub(crate) struct Client {
     pub(crate) user: Option<u8>,
     /// When its oldest command last waited to be admitted by the engine.
     pub(crate) held_at: Time,
-    /// When it got its last answer.
-    pub(crate) answered_at: Time,
+    /// When it got its last reply.
+    pub(crate) replied_at: Time,
     /// The same for a write.
-    pub(super) write_answered_at: Option<Time>,
+    pub(super) write_replied_at: Option<Time>,
     /// Its last command, if that is a query which waits for EXEC.
     pub(super) queued_query: Option<Vec<Vec<u8>>>,
     /// When it asked for its last backup.
     pub(crate) backup_since: Time,
-    /// The last answer, for scenarios.
-    pub(crate) last_answer: Option<String>,
-    /// Whether its last answer was `CLUSTERDOWN`.
+    /// The last reply, for scenarios.
+    pub(crate) last_reply: Option<String>,
+    /// Whether its last reply was `CLUSTERDOWN`.
     pub(crate) met_no_leader: bool,
-    /// The partitions that have served it since the heal: they gave an answer that was no error.
+    /// The partitions that have served it since the heal: they gave a reply that was no error.
     pub(crate) served: BTreeSet<PartitionId>,
     /// The bytes that have arrived, if it takes part in a dialog.
     pub(crate) inbox: Option<Vec<u8>>,
@@ -131,12 +131,12 @@ impl Client {
         self.tasks & task != 0
     }
 
-    /// When it sent the oldest command that waits for its answer.
+    /// When it sent the oldest command that waits for its reply.
     pub(crate) fn oldest_pending(&self) -> Option<Time> {
         self.pending.front().map(|pending| pending.since)
     }
 
-    /// The commands that wait for their answers: node, time of sending, partition and text.
+    /// The commands that wait for their replies: node, time of sending, partition and text.
     pub(crate) fn open_commands(
         &self,
     ) -> impl Iterator<Item = (usize, Time, Option<PartitionId>, &str)> {
@@ -154,7 +154,7 @@ impl Client {
     }
 }
 
-/// A command that waits for its answer.
+/// A command that waits for its reply.
 #[derive(Debug)]
 pub(crate) struct Pending {
     pub(crate) since: Time,
@@ -170,7 +170,7 @@ pub(crate) struct Pending {
     pub(crate) excerpt: Excerpt,
     /// Its purpose, if it is about permanent keys.
     pub(crate) purpose: Option<Purpose>,
-    /// How to handle the answer, if the history does not record it.
+    /// How to handle the reply, if the history does not record it.
     pub(crate) tag: Box<dyn Tag>,
     /// The users in force at its node when it was sent.
     pub(crate) users: Option<UsersInForce>,

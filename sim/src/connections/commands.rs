@@ -8,8 +8,8 @@ use crate::check::{Call, Kind, Moment, OperationId};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, Tag, role};
 use crate::connections::exchange::Excerpt;
+use crate::hardware::queue::Time;
 use crate::machines::node::Input;
-use crate::queue::Time;
 use crate::trace::{self, Party, Record};
 
 /// A command of a generated client, as a scenario would state it.
@@ -25,12 +25,12 @@ pub(crate) struct Generated {
 pub(crate) type UsersInForce = ((PartitionId, Index), u128);
 
 impl Clients<'_> {
-    /// Sends a command whose answer no workload needs.
+    /// Sends a command whose reply no workload needs.
     pub(crate) fn send_untagged(&mut self, client: usize, parts: &[&[u8]]) {
         self.send_command(client, parts, (OperationId(0), 0), String::new());
     }
 
-    /// Sends a command that the history does not record. The tag returns with its answer.
+    /// Sends a command that the history does not record. The tag returns with its reply.
     pub(crate) fn send_unrecorded(&mut self, client: usize, parts: &[&[u8]], tag: impl Tag) {
         self.send_untagged(client, parts);
         self.connections.clients[client].pending.back_mut().expect("it was just sent").tag =

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::budget::{Books, Holder};
+use driftless_core::budget::{Accounts, Holder};
 
-use crate::check::within_budget::{SHARE, booked};
-use crate::queue::Time;
+use crate::check::within_budget::{SHARE, accounted};
+use crate::hardware::queue::Time;
 
 /// What a lack of memory for clients may lead to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,13 +24,18 @@ pub(super) struct Crowds(BTreeMap<(Crowd, usize, usize), Time>);
 
 impl Crowds {
     /// An engine with a share for clients has finished a turn.
-    pub(super) fn after_turn(&mut self, now: Time, (node, thread): (usize, usize), books: &Books) {
-        let held = booked(books);
-        let uses_reserve = books.heap().room() == 0;
+    pub(super) fn after_turn(
+        &mut self,
+        now: Time,
+        (node, thread): (usize, usize),
+        accounts: &Accounts,
+    ) {
+        let held = accounted(accounts);
+        let uses_reserve = accounts.heap().headroom() == 0;
         for (crowd, holds) in [
             (Crowd::DropsReplies, uses_reserve || held >= SHARE / 8),
             (Crowd::ClosesOwn, uses_reserve || held >= SHARE / 2),
-            (Crowd::ClosesRemote, books.held(Holder::Sessions) > SHARE / 2),
+            (Crowd::ClosesRemote, accounts.held(Holder::Sessions) > SHARE / 2),
         ] {
             if holds {
                 self.0.insert((crowd, node, thread), Time::MAX);
@@ -55,10 +60,10 @@ mod tests {
     #[test]
     fn a_crowd_counts_at_its_own_node_until_it_is_seen_to_be_gone() {
         let mut crowds = Crowds::default();
-        let books = Books::new(Budget::default());
+        let accounts = Accounts::new(Budget::default());
         for (now, bytes) in [(1, SHARE / 4), (5, 0), (9, 0)] {
-            books.set(Holder::Output, bytes);
-            crowds.after_turn(now, (0, 1), &books);
+            accounts.set(Holder::Output, bytes);
+            crowds.after_turn(now, (0, 1), &accounts);
         }
         assert!(crowds.has_had(Crowd::DropsReplies, 0, 5));
         assert!(!crowds.has_had(Crowd::DropsReplies, 0, 6));

@@ -11,7 +11,7 @@ use driftless_core::store::Content;
 use driftless_core::{Key, Keyspace, WorkDone};
 
 use crate::connections::Clients;
-use crate::meetings::{Encounters, Feature};
+use crate::coverage::meetings::{Encounters, Feature};
 
 /// The keys that a command uses if it succeeds.
 #[derive(Debug, Default)]
@@ -130,9 +130,9 @@ impl Features {
 }
 
 impl Clients<'_> {
-    /// A command has got an answer that is no error.
-    pub(crate) fn note_uses(&mut self, uses: &Uses, answer: &[u8]) {
-        if uses.is_transaction && (answer.starts_with(b"*-1") || answer.starts_with(b"_")) {
+    /// A command has got a reply that is no error.
+    pub(crate) fn note_uses(&mut self, uses: &Uses, reply: &[u8]) {
+        if uses.is_transaction && (reply.starts_with(b"*-1") || reply.starts_with(b"_")) {
             return;
         }
         for (keyspace, name, by_script) in &uses.keys {

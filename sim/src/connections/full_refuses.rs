@@ -5,13 +5,13 @@ use driftless_core::ring::{Ack, Ring};
 use driftless_core::store::IndexState;
 use driftless_core::{Key, NodeId};
 
-use crate::check::full_refuses::{NAME, needs_no_room};
+use crate::check::full_refuses::{NAME, needs_no_headroom};
 use crate::check::{hard_limit, within_budget};
 use crate::connections::Clients;
 use crate::connections::harm::REPORT_AGE;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::Time;
 use crate::machines::tracing::id_of;
-use crate::queue::Time;
 
 impl Clients<'_> {
     /// The next reply to a client acknowledges a write that may grow a key.
@@ -69,7 +69,7 @@ impl Clients<'_> {
     pub(crate) fn check_oom(&mut self, client: usize, reply: &[u8]) {
         if reply.starts_with(b"-OOM")
             && let Some(spec) = self.connections[client].pending.front().and_then(|it| it.sent.spec)
-            && needs_no_room(spec)
+            && needs_no_headroom(spec)
             && !(spec.name.starts_with("ft.") && self.has_starved_index())
         {
             self.report_violation(NAME, format!("`{}` gets OOM, but grows no key", spec.name));
@@ -89,23 +89,23 @@ impl Clients<'_> {
     pub(super) fn check_hard_limit(&mut self, node: usize, maxmemory: u64) {
         let machines = &*self.machines;
         let sizes = &self.connections.harm.sizes;
-        let bytes = sizes.least_bytes(node);
+        let bytes = sizes.min_bytes(node);
         let limits = &self.options.limits;
         let has_quotas = within_budget::has_process(limits);
-        if !has_quotas || bytes <= hard_limit::most_bytes(maxmemory, 0) {
+        if !has_quotas || bytes <= hard_limit::max_bytes(maxmemory, 0) {
             return;
         }
         let Some(set) = sizes.limited_since(node, maxmemory) else { return };
         // Each node has been measured by then, and its report has arrived.
         let known = set + 2 * REPORT_AGE;
-        let most = hard_limit::most_bytes(maxmemory, sizes.bytes_at(node, known));
-        // One partition of each engine may use the room of the others once more.
+        let max = hard_limit::max_bytes(maxmemory, sizes.bytes_at(node, known));
+        // One partition of each engine may use the headroom of the others once more.
         let views = machines.partitions().filter_map(|id| machines.view(node, id));
         let held = views.map(|it| it.store().live_memory() + it.store().index_memory());
         let largest = held.max().map_or(bytes, |it| it as u64);
         let results = limits.result_bytes as u64 * u64::from(self.options.engines);
         let is_heard = || (0..machines.nodes.len()).all(|other| self.hears(other, node, known));
-        if bytes > most + results.min(bytes.saturating_sub(largest))
+        if bytes > max + results.min(bytes.saturating_sub(largest))
             && !Excuse::FullUnheard.count_if(!is_heard())
         {
             let node = node + 1;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use driftless_core::command::spec::flag;
 use driftless_core::config::Fsync;
-use driftless_core::room::Capacity;
+use driftless_core::headroom::Capacity;
 use driftless_core::{Engine, Event, PartitionId, Role};
 
 use crate::check::sizes::Sizes;
@@ -14,10 +14,10 @@ use crate::connections::Clients;
 use crate::connections::client::Pending;
 use crate::connections::crowds::{Crowd, Crowds};
 use crate::connections::route::Route;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Machines;
-use crate::queue::{MS, Time};
-use crate::rare::Rare;
 
 /// How old the sizes in a report may be while nothing delays it, and how long a report counts.
 pub(super) const REPORT_AGE: Time = 600 * MS;
@@ -68,7 +68,7 @@ impl Clients<'_> {
             harm.closes.after_turn(now, (node, engine), all_sync);
         }
         if within_budget::applies(&self.options.limits) {
-            harm.crowds.after_turn(now, (node, thread), engine.books());
+            harm.crowds.after_turn(now, (node, thread), engine.accounts());
         }
         let Some(limits) = limits else { return };
         let run = (now, machines.nodes[node].boot);
@@ -128,7 +128,7 @@ impl Clients<'_> {
 
     /// Whether a command of a node has passed any node that was short of memory for clients.
     pub(super) fn has_met_crowd(&self, node: usize, pending: &Pending, route: &Route) -> bool {
-        // The books are counted as often as reports are sent.
+        // The accounts are counted as often as reports are sent.
         let since = pending.since.saturating_sub(REPORT_AGE);
         let mut nodes = self.nodes_on(route, pending).chain([node]);
         nodes.any(|it| self.connections.harm.crowds.has_had(Crowd::DropsReplies, it, since))
@@ -146,7 +146,7 @@ impl Clients<'_> {
         self.nodes_on(route, pending).any(|other| {
             let since = heard_since(node, other, sent, self.machines);
             // Each engine gets an equal part of the free memory.
-            let copy = sizes.most_bytes(other, since) * u64::from(self.options.engines);
+            let copy = sizes.max_bytes(other, since) * u64::from(self.options.engines);
             sizes.was_full(other, copy, since)
         })
     }
@@ -202,7 +202,7 @@ impl Clients<'_> {
         let around = Surroundings {
             node,
             is_killing: pending.any(|spec| spec.name == "client|kill"),
-            idle: self.longest_since(state.answered_at),
+            idle: self.longest_since(state.replied_at),
             is_disturbed: is_disturbed(node),
             is_cluster_disturbed: (0..machines.nodes.len()).any(is_disturbed),
             has_missed_node: self.has_missed_node(node, since),

@@ -1,8 +1,8 @@
 //! When the setting `timeout` lets a node close a client.
 
 use crate::connections::Clients;
-use crate::queue::{MS, SECOND};
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::{MS, SECOND};
 
 impl Clients<'_> {
     /// Whether a client awaits no reply, and has been silent for that long by the fastest clock.

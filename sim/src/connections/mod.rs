@@ -1,7 +1,6 @@
 //! The connections of all clients, their pending commands, and the checkers that observe them all.
 
 mod ambush;
-mod answers;
 mod causes;
 pub(crate) mod client;
 pub(crate) mod commands;
@@ -16,6 +15,7 @@ mod model;
 mod outages;
 mod rare_states;
 mod readiness;
+mod replies;
 mod route;
 mod scripted;
 mod situations;
@@ -39,14 +39,14 @@ use crate::connections::client::{Client, Hangup, Known, Tag, role};
 use crate::connections::commands::Generated;
 use crate::connections::features::Features;
 use crate::connections::scripted::Followed;
+use crate::hardware::queue::Time;
 use crate::machines::Machines;
-use crate::machines::chances::Concern;
 use crate::machines::counts::Counts;
 use crate::machines::event::SimEvent;
 use crate::machines::findings::Findings;
 use crate::machines::node::Input;
+use crate::machines::rngs::Concern;
 use crate::options::Options;
-use crate::queue::Time;
 use crate::trace::{self, Party, Trace, tell};
 
 /// All clients, whichever workload they belong to.
@@ -122,9 +122,9 @@ impl Clients<'_> {
         let thread = self.connections.clients.len() / self.machines.nodes.len()
             % self.options.engines as usize;
         let workload = &self.options.workload;
-        let chance = self.machines.streams.of(Concern::Modes);
-        let in_cluster_mode = chance.chance(workload.in_cluster_mode, 100);
-        let read_only = chance.chance(workload.read_only, 100);
+        let rng = self.machines.streams.of(Concern::Modes);
+        let in_cluster_mode = rng.chance(workload.in_cluster_mode, 100);
+        let read_only = rng.chance(workload.read_only, 100);
         self.connections.clients.push(Client {
             node,
             thread,
@@ -183,8 +183,8 @@ impl Clients<'_> {
 
     /// A client hangs up if it has waited too long for the reply to a command of that moment.
     pub(crate) fn time_out(&mut self, client: usize, since: Time) {
-        if self.machines.now >= since + self.options.workload.patience {
-            self.show_no_answer(client);
+        if self.machines.now >= since + self.options.workload.timeout {
+            self.show_no_reply(client);
             self.disconnect_client(client);
         }
     }
@@ -211,7 +211,7 @@ impl Clients<'_> {
         }
     }
 
-    /// Ends a client's connection, whichever side closes it. Pending commands get no answer.
+    /// Ends a client's connection, whichever side closes it. Pending commands get no reply.
     pub(crate) fn disconnect_client(&mut self, client: usize) {
         let state = &mut self.connections.clients[client];
         if !state.connected {
@@ -304,17 +304,17 @@ impl Connections {
         (state.node, state.thread)
     }
 
-    /// Whether a client waits for an answer.
+    /// Whether a client waits for a reply.
     pub(crate) fn waits(&self, client: usize) -> bool {
         !self.clients[client].pending.is_empty()
     }
 
-    /// Takes the last answer to a client.
-    pub(crate) fn take_answer(&mut self, client: usize) -> Option<String> {
-        self.clients[client].last_answer.take()
+    /// Takes the last reply to a client.
+    pub(crate) fn take_reply(&mut self, client: usize) -> Option<String> {
+        self.clients[client].last_reply.take()
     }
 
-    /// The tag of the next answer to a client, if it has this type.
+    /// The tag of the next reply to a client, if it has this type.
     pub(crate) fn next_tag<T: Tag + Copy>(&self, client: usize) -> Option<T> {
         self.clients[client].pending.front()?.tag()
     }

@@ -9,9 +9,9 @@ use crate::check::model::database::indexes::INDEXED;
 use crate::check::{Moment, short_cursors, strictly_serializable};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::MS;
 use crate::machines::links::DropKind;
-use crate::queue::MS;
 
 /// The time in which an undisturbed cluster serves a blocked client.
 const WAKES_MS: u64 = 350;
@@ -29,28 +29,28 @@ impl Clients<'_> {
         client
     }
 
-    /// An answer for any client leaves a node.
-    pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
+    /// A reply for any client leaves a node.
+    pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, reply: &[u8]) {
         let (node, thread) = self.connections.place_of(client);
         if let Some(spec) = pending.sent.spec {
-            self.connections.harm.closes.answered(self.machines.now, (node, client), spec, answer);
+            self.connections.harm.closes.replied(self.machines.now, (node, client), spec, reply);
             if spec.name.ends_with("scan") || spec.name.starts_with("eval") || spec.name == "exec" {
-                self.check_cursors(answer, spec.name == "exec");
+                self.check_cursors(reply, spec.name == "exec");
             }
         }
         let stale = self.staleness(client).unwrap_or_default();
         let state = &mut self.connections.clients[client];
         let rows = &mut self.counts.rows;
         let reader = Reader { stale, in_cluster_mode: state.in_cluster_mode };
-        let verdict = self.connections.model.answered(
+        let verdict = self.connections.model.replied(
             (Moment(self.machines.now), client as u32),
             reader,
             &pending.sent,
-            answer,
+            reply,
             rows,
         );
         self.report_finding(verdict);
-        self.check_search(client, pending, answer);
+        self.check_search(client, pending, reply);
         if let Some((mut missed, what)) = self.connections.model.missed.take() {
             missed.ready = missed.ready.max(Moment(self.connections[client].held_at));
             match self.excuse_timeout(node, &missed) {
@@ -66,34 +66,34 @@ impl Clients<'_> {
     }
 
     /// Checks the reply to a command on an index.
-    fn check_search(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
+    fn check_search(&mut self, client: usize, pending: &Pending, reply: &[u8]) {
         let queued = self.connections[client].queued_query.take();
         let Some(spec) = pending.sent.spec.filter(|_| self.connections.follows_logs) else {
             return;
         };
         let is_indexed = pending.uses.keyspaces().all(|it| it.0 == INDEXED);
-        let (words, answer) =
-            match (&pending.sent.words, queued.zip(answer.strip_prefix(b"*1\r\n"))) {
-                // A transaction with only a query is judged as that query.
-                (_, Some(only)) if spec.name == "exec" => only,
-                (Some(words), _) if spec.name.starts_with("ft.") && is_indexed => {
-                    (words.clone(), answer)
-                }
-                _ => return,
-            };
-        self.connections[client].queued_query = (answer == b"+QUEUED\r\n").then(|| words.clone());
+        let (words, reply) = match (&pending.sent.words, queued.zip(reply.strip_prefix(b"*1\r\n")))
+        {
+            // A transaction with only a query is judged as that query.
+            (_, Some(only)) if spec.name == "exec" => only,
+            (Some(words), _) if spec.name.starts_with("ft.") && is_indexed => {
+                (words.clone(), reply)
+            }
+            _ => return,
+        };
+        self.connections[client].queued_query = (reply == b"+QUEUED\r\n").then(|| words.clone());
         let is_batched = spec.has(flag::WRITE) || spec.name == "exec";
         // Any other query follows the earlier writes of its connection.
-        let written = self.connections[client].write_answered_at.filter(|_| !is_batched);
+        let written = self.connections[client].write_replied_at.filter(|_| !is_batched);
         let began = written.unwrap_or(0).max(pending.since);
         let since = Moment(began.saturating_sub(self.staleness(client).unwrap_or_default().0));
         let verdict = self.connections.model.searched(Exchange {
             client,
             user: self.connections.model.user_of(client),
             since,
-            answered: Moment(self.machines.now),
+            replied: Moment(self.machines.now),
             words,
-            answer: answer.to_vec(),
+            reply: reply.to_vec(),
             is_batched,
         });
         self.report_finding(verdict);
@@ -133,8 +133,8 @@ impl Clients<'_> {
         let engine = self.machines.nodes[node].threads[thread].engine.as_ref();
         if let Some(engine) = engine {
             let at = Moment(self.machines.now);
-            let patience = self.options.timing.patience;
-            self.connections.incidents.after_turn(at, (node, thread), engine, patience);
+            let timeout = self.options.timing.request_timeout;
+            self.connections.incidents.after_turn(at, (node, thread), engine, timeout);
             self.connections.readiness.after_turn((node, thread), engine, self.machines);
         }
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;

@@ -4,8 +4,8 @@ use driftless_core::PartitionId;
 
 use crate::check::Moment;
 use crate::connections::Clients;
+use crate::hardware::queue::Time;
 use crate::machines::links::DropKind;
-use crate::queue::Time;
 
 impl Clients<'_> {
     /// Whether a node has been unable to reach a working leader of a partition since then.
@@ -66,7 +66,7 @@ impl Clients<'_> {
     }
 
     /// Whether the engine of a node for a partition has begun another life since then.
-    pub(super) fn has_begun_life(&self, node: usize, id: PartitionId, since: Time) -> bool {
+    pub(super) fn has_begun_boot(&self, node: usize, id: PartitionId, since: Time) -> bool {
         let place = (node, self.machines.engine_of(id));
         self.connections.readiness.of(place, self.machines).is_some_and(|it| it.born >= since)
     }

@@ -9,8 +9,8 @@ use driftless_core::{Event, Key};
 
 use crate::connections::Clients;
 use crate::connections::client::{Client, role};
+use crate::coverage::rare::{NodeState, Rare, Request};
 use crate::machines::tracing::id_of;
-use crate::rare::{NodeState, Rare, Request};
 
 /// The errors that show a rare state: the kind of request, and a part of the text.
 const ERRORS: &[(Request, &str, Rare)] = &[

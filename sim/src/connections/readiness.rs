@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::ids::Life;
+use driftless_core::ids::Boot;
 use driftless_core::{Engine, PartitionId};
 
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Machines;
-use crate::queue::{MS, Time};
 
 /// A new ring reaches all engines of an undisturbed cluster in this time.
 const RING_SPREADS: Time = 100 * MS;
@@ -17,8 +17,8 @@ pub(super) struct Readiness(BTreeMap<(usize, usize), EngineTimes>);
 
 #[derive(Debug, Default)]
 pub(super) struct EngineTimes {
-    boot: Option<u32>,
-    life: Option<Life>,
+    process: Option<u32>,
+    boot: Option<Boot>,
     stepped_ms: u64,
     /// Its first turn.
     pub(super) started: Time,
@@ -26,9 +26,9 @@ pub(super) struct EngineTimes {
     pub(super) first_synced: Time,
     /// When it first had a founded ring, and users that a leader had confirmed.
     pub(super) loaded: Option<Time>,
-    /// When it last began a life.
+    /// When it last began a boot.
     pub(super) born: Time,
-    /// When it last began a life or had its clock set. Either voids commands on their way.
+    /// When it last began a boot or had its clock set. Either voids commands on their way.
     pub(super) upset: Time,
     /// Since when there is a newer ring than its own.
     behind_since: Option<Time>,
@@ -51,8 +51,9 @@ impl Readiness {
         let now = machines.now;
         let machine = &machines.nodes[place.0];
         let own = self.0.entry(place).or_default();
-        if own.boot != Some(machine.boot) {
-            *own = EngineTimes { boot: Some(machine.boot), started: now, ..EngineTimes::default() };
+        if own.process != Some(machine.boot) {
+            *own =
+                EngineTimes { process: Some(machine.boot), started: now, ..EngineTimes::default() };
         }
         if !engine.has_begun() {
             own.first_synced = machine.threads[place.1].worker.slow_until;
@@ -60,13 +61,13 @@ impl Readiness {
         if own.loaded.is_none() && engine.users_known().is_some() && engine.serves_eventual() {
             own.loaded = Some(now);
         }
-        let life = Some(engine.life());
+        let boot = Some(engine.boot());
         let stepped_ms = machine.clock.stepped_ms();
-        if own.life != life {
+        if own.boot != boot {
             own.born = now;
         }
-        if (own.life, own.stepped_ms) != (life, stepped_ms) || machine.clock.is_frozen() {
-            own.life = life;
+        if (own.boot, own.stepped_ms) != (boot, stepped_ms) || machine.clock.is_frozen() {
+            own.boot = boot;
             own.stepped_ms = stepped_ms;
             own.upset = now;
         }
@@ -98,6 +99,6 @@ impl Readiness {
 
     /// An engine, if it has taken a turn since its process started.
     pub(super) fn of(&self, place: (usize, usize), machines: &Machines) -> Option<&EngineTimes> {
-        self.0.get(&place).filter(|it| it.boot == Some(machines.nodes[place.0].boot))
+        self.0.get(&place).filter(|it| it.process == Some(machines.nodes[place.0].boot))
     }
 }

@@ -81,7 +81,7 @@ impl Clients<'_> {
     }
 
     /// The commands on dropped keys that still wait may see the write that dropped them. So their
-    /// answers tell the history nothing.
+    /// replies tell the history nothing.
     fn give_up_dropped(&mut self) {
         let scripted = self.connections.clients.iter_mut().filter(|client| client.name.is_some());
         for pending in scripted.flat_map(|client| &mut client.pending) {
@@ -169,10 +169,10 @@ mod tests {
 
     #[test]
     fn no_write_of_a_scenario_raises_a_false_violation() {
-        let check = |lines: &str, answer: &str| {
+        let check = |lines: &str, reply: &str| {
             let lines = lines.replace("; ", "\nclient c1: ");
             let text = format!(
-                "cluster nodes=1\nclient c1: SET a 1\n{lines}\nclient c2: GET a\nexpect c2 says {answer}"
+                "cluster nodes=1\nclient c1: SET a 1\n{lines}\nclient c2: GET a\nexpect c2 says {reply}"
             );
             assert_eq!(replay(&text).map(|report| report.failed), Ok(None), "{text}");
         };

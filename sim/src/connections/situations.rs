@@ -6,7 +6,7 @@ use driftless_core::{PartitionId, ReplicaView, Role};
 use crate::check::{Kind, OperationId};
 use crate::connections::Clients;
 use crate::coverage::Situation;
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
 
 /// The first byte of an entry that changes nothing.
 const EMPTY_ENTRY: u8 = 1;
@@ -38,7 +38,7 @@ impl Clients<'_> {
         client: usize,
         (operation, count): (OperationId, u32),
         partition: Option<PartitionId>,
-        answered: bool,
+        replied: bool,
     ) {
         let Some((partition, node)) = partition.zip(self.connections.connection(client)) else {
             return;
@@ -51,7 +51,7 @@ impl Clients<'_> {
         let view = engine.and_then(|engine| engine.view(partition));
         let Some(view) = view.filter(|view| view.role == Role::Leader) else { return };
         let lease = self.options.timing.lease.0;
-        if answered && self.options.reads == Reads::Lease {
+        if replied && self.options.reads == Reads::Lease {
             if ends_with_renewal(&view) {
                 Rare::ReadRenewedLease.count();
             } else if view.commit == view.last && view.lease_age() > Some(view.config.lease) {
@@ -59,11 +59,11 @@ impl Clients<'_> {
             }
         }
         let situation = match view.lease_age() {
-            Some(age) if answered && (lease - lease / 10..lease).contains(&age.0) => {
+            Some(age) if replied && (lease - lease / 10..lease).contains(&age.0) => {
                 Situation::LeaseNearlyOver
             }
-            None if !answered => Situation::ReadBeforeFirstCommit,
-            Some(_) if !answered && view.has_ordered() => Situation::TransferOrdered,
+            None if !replied => Situation::ReadBeforeFirstCommit,
+            Some(_) if !replied && view.has_ordered() => Situation::TransferOrdered,
             _ => return,
         };
         self.counts.coverage.reach(situation);

@@ -3,8 +3,8 @@
 use crate::check::wall_clocks::milliseconds;
 use crate::check::{Moment, unix_time_kept};
 use crate::connections::Clients;
-use crate::excuse::Excuse;
-use crate::queue::MS;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::MS;
 
 /// For this long, a node may go by a heartbeat that has come late.
 const REMEMBERED_MS: u64 = 4_000;
@@ -32,7 +32,7 @@ impl Clients<'_> {
         let since = since.minus_ms(REMEMBERED_MS);
         let is_prompt =
             |node| nodes.clone().all(|other| self.machines.network.is_prompt(node, other, since.0));
-        let most = self.machines.now / MS + self.checkers.wall_clocks().spread();
-        Excuse::ClockHeardLate.count_if(millis <= most && !nodes.clone().all(is_prompt))
+        let max = self.machines.now / MS + self.checkers.wall_clocks().spread();
+        Excuse::ClockHeardLate.count_if(millis <= max && !nodes.clone().all(is_prompt))
     }
 }

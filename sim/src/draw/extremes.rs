@@ -1,11 +1,11 @@
 //! Draws legal settings that no operator would choose. They make rare paths common.
 
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::time::Span;
 
 use super::CHECKPOINTS;
+use crate::hardware::queue::MS;
 use crate::options::Options;
-use crate::queue::MS;
 
 const EXTREMES: &[fn(&mut Options)] = &[
     // Each further command finds a full queue.
@@ -38,7 +38,7 @@ const EXTREMES: &[fn(&mut Options)] = &[
     // Messages are sent again while their replies are on the way.
     |it| it.timing.resend_every = Span::millis(30),
     // Commands give up within an election.
-    |it| it.timing.patience = Span::millis(250),
+    |it| it.timing.request_timeout = Span::millis(250),
     // A node gets its leaderships back as soon as it returns.
     |it| it.timing.rebalance_after = Span::millis(20),
     |it| it.timing.sync_every = Span::millis(50),
@@ -48,10 +48,10 @@ const EXTREMES: &[fn(&mut Options)] = &[
 
 /// Half of the seeds get about three extremes. Large values need limits of their own to meet the
 /// bounds, and a calm cluster must give no errors.
-pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+pub(super) fn draw(rng: &mut Rng, options: &mut Options) {
     let may = options.workload.large_bytes == 0 || options.unfair;
-    if chance.chance(1, 2) && may && !options.is_calm() {
-        for set in EXTREMES.iter().filter(|_| chance.chance(1, 6)) {
+    if rng.chance(1, 2) && may && !options.is_calm() {
+        for set in EXTREMES.iter().filter(|_| rng.chance(1, 6)) {
             set(options);
         }
     }

@@ -1,10 +1,10 @@
 //! Draws how long faults go on. It shortens costly seeds, because a few busy clusters would
 //! otherwise take the CPU time of many others.
 
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::options::Options;
-use crate::queue::{MS, SECOND, Time};
 
 /// What the time with faults may cost, in the units of [`cost_of_a_second`].
 const BUDGET: u64 = 160;
@@ -14,9 +14,9 @@ const SHORTEST: Time = 3 * SECOND;
 const FEWEST_FAULTS: u64 = 6;
 
 /// One seed of twelve keeps its length, for bugs that need a long and busy history.
-pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+pub(super) fn draw(rng: &mut Rng, options: &mut Options) {
     let affordable = (BUDGET * 1_000 / cost_of_a_second(options) * MS).max(SHORTEST);
-    if affordable < options.phases.faults && !chance.chance(1, 12) {
+    if affordable < options.phases.faults && !rng.chance(1, 12) {
         options.phases.faults = affordable;
         options.faults.gap = options.faults.gap.min(affordable / MS / FEWEST_FAULTS * MS);
     }
@@ -29,9 +29,9 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
 
 /// One seed of eight gets a fault that outlasts the timeouts of commands, gossip and backups.
 /// Clients rest for most of it, so it costs little.
-pub(super) fn add_outage(chance: &mut Chance, options: &mut Options) {
-    if !options.is_calm() && chance.chance(1, 8) {
-        let outage = super::pick(chance, &[6, 6, 12, 12, 20, 45]) * SECOND;
+pub(super) fn add_outage(rng: &mut Rng, options: &mut Options) {
+    if !options.is_calm() && rng.chance(1, 8) {
+        let outage = super::pick(rng, &[6, 6, 12, 12, 20, 45]) * SECOND;
         options.faults.outage = outage;
         options.phases.faults += outage;
         if options.elastic.gap > 0 {

@@ -2,22 +2,22 @@
 //! are those of a cloud, at a thousandth of their size.
 
 use driftless_core::config::Limits;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use super::pick;
+use crate::hardware::queue::{MS, SECOND};
 use crate::options::Options;
-use crate::queue::{MS, SECOND};
 
 /// One of this number of seeds is of that kind.
 const ONE_IN: u64 = 32;
 
-pub(super) fn draw(chance: &mut Chance, seed: u64) -> Option<Options> {
-    if !chance.chance(1, ONE_IN) {
+pub(super) fn draw(rng: &mut Rng, seed: u64) -> Option<Options> {
+    if !rng.chance(1, ONE_IN) {
         return None;
     }
-    let mut options = Options::quiet(seed, pick(chance, &[3, 3, 3, 5]));
-    options.partitions = pick(chance, &[1, 1, 2, 4]);
-    options.engines = if options.partitions > 1 && chance.chance(1, 3) { 2 } else { 1 };
+    let mut options = Options::quiet(seed, pick(rng, &[3, 3, 3, 5]));
+    options.partitions = pick(rng, &[1, 1, 2, 4]);
+    options.engines = if options.partitions > 1 && rng.chance(1, 3) { 2 } else { 1 };
     options.limits = Limits {
         append_bytes: 4 << 10,
         entry_bytes: 4 << 10,
@@ -30,10 +30,10 @@ pub(super) fn draw(chance: &mut Chance, seed: u64) -> Option<Options> {
         wal_bytes: 128 << 10,
         ..options.limits
     };
-    options.network.latency = pick(chance, &[MS / 5, 5 * MS, 35 * MS]);
-    options.network.bytes = pick(chance, &[64, 128]);
+    options.network.latency = pick(rng, &[MS / 5, 5 * MS, 35 * MS]);
+    options.network.bytes = pick(rng, &[64, 128]);
     options.timing.slow_bytes = 32;
-    options.disk.bytes = pick(chance, &[1_000, 200_000]);
+    options.disk.bytes = pick(rng, &[1_000, 200_000]);
     options.disk.snapshot_sync = MS;
     options.phases.faults = SECOND;
     Some(options)

@@ -1,6 +1,6 @@
 //! Draws small values for the fixed sizes of the core, and the settings that no feature draws.
 
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::time::Span;
 
 use super::pick;
@@ -10,22 +10,22 @@ use crate::options::Options;
 /// With this `command_bytes`, the core takes its small sizes for batches, tables and turns.
 const SMALL_COMMAND: usize = 64 << 10;
 
-pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+pub(super) fn draw(rng: &mut Rng, options: &mut Options) {
     let Options { limits, gossip, workload, nodes, .. } = options;
-    if chance.chance(1, 4) && workload.large_bytes == 0 {
+    if rng.chance(1, 4) && workload.large_bytes == 0 {
         limits.command_bytes = SMALL_COMMAND;
         let is_greedy = within_budget::applies(limits);
         limits.result_bytes = if is_greedy { within_budget::SHARE } else { SMALL_COMMAND };
     }
-    limits.shares_entries = !chance.chance(1, 12);
-    if chance.chance(1, 8) {
-        gossip.indirect = pick(chance, &[2, 6]);
-        gossip.suspicion_min = pick(chance, &[1, 4]);
-        gossip.suspicion_max = pick(chance, &[1, 3]);
-        gossip.confirmations = pick(chance, &[1, 5]);
-        gossip.retransmit_factor = pick(chance, &[1, 4]);
-        gossip.health_max = pick(chance, &[0, 2]);
-        gossip.forget_after = Span::millis(pick(chance, &[31_000, 40_000]));
+    limits.shares_entries = !rng.chance(1, 12);
+    if rng.chance(1, 8) {
+        gossip.indirect = pick(rng, &[2, 6]);
+        gossip.suspicion_min = pick(rng, &[1, 4]);
+        gossip.suspicion_max = pick(rng, &[1, 3]);
+        gossip.confirmations = pick(rng, &[1, 5]);
+        gossip.retransmit_factor = pick(rng, &[1, 4]);
+        gossip.health_max = pick(rng, &[0, 2]);
+        gossip.forget_after = Span::millis(pick(rng, &[31_000, 40_000]));
         gossip.members_max = *nodes as u32;
     }
 }

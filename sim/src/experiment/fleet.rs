@@ -20,7 +20,7 @@ use driftless_core::{
     Recovery, SyncToken, Turn, WallTime, WorkDone,
 };
 
-use crate::queue::{MS, Time};
+use crate::hardware::queue::{MS, Time};
 
 /// The number of zones, and of replicas of each partition.
 pub(super) const ZONES: u32 = 3;
@@ -59,7 +59,7 @@ pub(super) struct Node {
     pub(super) up: bool,
     pub(super) engine: Engine,
     pub(super) gossip: Cluster,
-    /// The answers to its client.
+    /// The replies to its client.
     pub(super) replies: Vec<u8>,
     /// The most processor time of a turn of its engine, while that is measured.
     pub(super) longest_turn: Option<Duration>,
@@ -158,10 +158,10 @@ impl Fleet {
         self.next.push((node, Input::Command(words)));
     }
 
-    /// Runs until a condition holds, or for `most` time. Returns how long the condition took.
-    pub(super) fn run(&mut self, most: Time, done: impl Fn(&[Node]) -> bool) -> Option<Time> {
+    /// Runs until a condition holds, or for `max` time. Returns how long the condition took.
+    pub(super) fn run(&mut self, max: Time, done: impl Fn(&[Node]) -> bool) -> Option<Time> {
         let begun = self.now;
-        while self.now - begun < most {
+        while self.now - begun < max {
             self.tick();
             if done(&self.nodes) {
                 return Some(self.now - begun);
@@ -253,7 +253,7 @@ impl Fleet {
             out.wake_at.filter(|_| node.commands.is_empty()).map_or(0, |(at, _)| at.0);
         let due = self.now + self.link_delay;
         out.sends.drain(|to, bytes| {
-            let is_periodic = |it: &&[u8]| matches!(&*kind_of_frame(it), "Heartbeat" | "Room");
+            let is_periodic = |it: &&[u8]| matches!(&*kind_of_frame(it), "Heartbeat" | "Headroom");
             let messages = frames(bytes).filter(|it| !is_periodic(it)).count() as u64;
             self.work.messages += messages;
             self.work.packets += messages.min(1);

@@ -14,9 +14,9 @@ pub const ZONES: [u32; 3] = [1, 3, 5];
 
 const FACTOR: u32 = 3;
 /// With more zones than replicas, zones may forbid direct moves. The bound ignores that.
-const MOST_ABOVE_BOUND_PERCENT: u32 = 5;
+const MAX_ABOVE_BOUND_PERCENT: u32 = 5;
 /// The longest processor time for one change.
-const MOST_MS: f64 = 150.0;
+const MAX_MS: f64 = 150.0;
 /// The numbers of nodes that get a row in the report.
 const SHOWN: [u32; 10] = [4, 5, 6, 10, 20, 50, 100, 200, 500, 1000];
 
@@ -78,14 +78,14 @@ impl Growth {
             return Some(format!("with {} nodes, {what}", change.nodes));
         }
         let Change { moved, bound, .. } = self.total();
-        (moved.abs_diff(bound) > bound * MOST_ABOVE_BOUND_PERCENT / 100)
+        (moved.abs_diff(bound) > bound * MAX_ABOVE_BOUND_PERCENT / 100)
             .then(|| format!("{moved} replicas moved, but the bound is {bound}"))
     }
 
     /// The goal for speed, if the growth has missed it. Only optimized builds meet it.
     pub fn slowness(&self) -> Option<String> {
         let took_ms = self.total().took_ms;
-        (took_ms > MOST_MS).then(|| format!("a change took {took_ms:.0} ms"))
+        (took_ms > MAX_MS).then(|| format!("a change took {took_ms:.0} ms"))
     }
 
     /// The sums of moves and bounds, with the largest load and the longest time.

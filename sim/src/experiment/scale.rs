@@ -8,13 +8,13 @@ use driftless_core::NodeId;
 use driftless_core::placement::Placement;
 
 use super::fleet::{Fleet, Node, ZONES};
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 
 /// How often [`measure`] reports progress.
 pub const STEPS: u64 = 4;
 
 /// Messages that an idle node may get in a second: from each neighbour, and besides. A neighbour
-/// sends up to 7 heartbeats, and one report of its room.
+/// sends up to 7 heartbeats, and one report of its headroom.
 const FROM_NEIGHBOUR: f64 = 8.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
@@ -25,7 +25,7 @@ const TURN_NODES: usize = 1_000;
 /// How long messages are counted.
 const IDLE_SECONDS: u64 = 10;
 /// The limit of every wait.
-const PATIENCE: Time = 120 * SECOND;
+const TIMEOUT: Time = 120 * SECOND;
 
 /// The measurements of one cluster.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figur
     let founded = |node: &Node| node.engine.ring().is_settled();
     let knows_all = |node: &Node| node.gossip.members().size_hint().0 == nodes as usize;
     fleet
-        .run(PATIENCE, |all| all.iter().all(founded) && all.iter().all(knows_all))
+        .run(TIMEOUT, |all| all.iter().all(founded) && all.iter().all(knows_all))
         .ok_or("the cluster is not founded")?;
     // Leaderships go to the preferred nodes, and the contacts of the founding end.
     fleet.run(15 * SECOND, |_| false);
@@ -83,7 +83,7 @@ fn change_ring(fleet: &mut Fleet) -> Option<(Time, Duration)> {
         fleet.nodes.iter_mut().for_each(|node| node.longest_turn = Some(Duration::ZERO));
         fleet.command(NodeId(fleet.nodes.len() as u32), format!("RING SET grace-s {seconds}"));
         let knows = |node: &Node| node.engine.ring().settings().grace_s == seconds;
-        known = fleet.run(PATIENCE, |all| all.iter().all(knows))?.max(known);
+        known = fleet.run(TIMEOUT, |all| all.iter().all(knows))?.max(known);
         fleet.run(SECOND, |_| false);
         for (longest, node) in longest.iter_mut().zip(&mut fleet.nodes) {
             *longest = node.longest_turn.take()?.min(*longest);
@@ -110,13 +110,13 @@ fn kill_zone(fleet: &mut Fleet, placement: &Placement) -> Option<Time> {
         fleet.command(*node, format!("SET {key} 1"));
     }
     let oks = |node: &Node| node.replies.chunks(5).filter(|it| *it == b"+OK\r\n").count();
-    fleet.run(PATIENCE, |all| all.iter().map(oks).sum::<usize>() == keys.len())
+    fleet.run(TIMEOUT, |all| all.iter().map(oks).sum::<usize>() == keys.len())
 }
 
 impl Figures {
     /// `Err` is the first goal that the cluster has missed.
     pub fn check(&self) -> Result<(), &'static str> {
-        if self.most_besides() > BESIDES {
+        if self.max_besides() > BESIDES {
             Err("an idle node gets too many messages")
         } else if self.ring_known > RING_WITHIN {
             Err("the ring spreads too slowly")
@@ -133,7 +133,7 @@ impl Figures {
         if is_slow { Err("a turn takes too long") } else { Ok(()) }
     }
 
-    fn most_besides(&self) -> f64 {
+    fn max_besides(&self) -> f64 {
         let besides = self.idle.iter().map(|(neighbours, rate)| rate - FROM_NEIGHBOUR * neighbours);
         besides.fold(f64::MIN, f64::max)
     }
@@ -146,13 +146,13 @@ impl fmt::Display for Figures {
         let (neighbours, rates): (Vec<f64>, Vec<f64>) = self.idle.iter().copied().unzip();
         for (name, all) in [("neighbours", neighbours), ("idle messages a second", rates)] {
             let mean = all.iter().sum::<f64>() / nodes as f64;
-            let most = all.into_iter().fold(0.0, f64::max);
-            writeln!(out, "  {name}: {mean:.1} for the mean node, at most {most:.1}")?;
+            let max = all.into_iter().fold(0.0, f64::max);
+            writeln!(out, "  {name}: {mean:.1} for the mean node, at most {max:.1}")?;
         }
-        let most = self.most_besides();
+        let max = self.max_besides();
         writeln!(
             out,
-            "  beyond {FROM_NEIGHBOUR} for each neighbour: at most {most:.1}; limit {BESIDES}"
+            "  beyond {FROM_NEIGHBOUR} for each neighbour: at most {max:.1}; limit {BESIDES}"
         )?;
         for (what, took, limit) in [
             ("all nodes follow a new ring", self.ring_known, RING_WITHIN),

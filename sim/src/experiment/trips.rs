@@ -8,7 +8,7 @@ use driftless_core::resp::{Value, decode};
 use driftless_core::{NodeId, PartitionId, Role, Span};
 
 use super::fleet::{Fleet, Node, Work};
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 
 const ROUND_TRIP: Time = 100 * MS;
 /// How often a connection sends each request.
@@ -20,7 +20,7 @@ const LONE_TRIES: u64 = 200;
 /// The pause in which the work that follows a reply ends.
 const REST: Time = 350 * MS;
 /// The limit of every wait.
-const PATIENCE: Time = 30 * SECOND;
+const TIMEOUT: Time = 30 * SECOND;
 const INCR_ALL: &str = "for\t_,key\tin\tipairs(KEYS)do\tredis.call('INCR',key)end";
 
 /// Commands that a client sends at once, after a pause.
@@ -132,7 +132,7 @@ fn start(nodes: u32, partitions: u32) -> Result<Fleet, String> {
         config.shortest_lease = Some(Span::millis(100));
     });
     let founded = |node: &Node| node.engine.ring().is_settled();
-    fleet.run(PATIENCE, |all| all.iter().all(founded)).ok_or("the cluster is not founded")?;
+    fleet.run(TIMEOUT, |all| all.iter().all(founded)).ok_or("the cluster is not founded")?;
     // Leaderships go to the preferred nodes.
     fleet.run(7 * SECOND, |_| false);
     Ok(fleet)
@@ -252,7 +252,7 @@ fn send(fleet: &mut Fleet, node: NodeId, request: &Request) -> Result<Time, Stri
     for _ in commands {
         let has_reply = |all: &[Node]| all[at].replies.len() > read;
         if !has_reply(&fleet.nodes) {
-            fleet.run(PATIENCE, has_reply);
+            fleet.run(TIMEOUT, has_reply);
         }
         match decode(&fleet.nodes[at].replies[read..]) {
             Ok(Some((Value::Error(text), _))) => {

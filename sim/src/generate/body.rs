@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::LazyLock;
 
-use crate::check::model::database::{Answer, Shape};
+use crate::check::model::database::{Expected, Shape};
 
 /// Every body. The first one returns the replies of `redis.pcall`.
 pub(crate) static BODIES: LazyLock<Vec<Body>> = LazyLock::new(|| {
@@ -50,7 +50,7 @@ pub(crate) enum Ending {
     AllReplies,
     LastReply,
     /// With this reply. Even if that is an error, its writes stay.
-    With(fn() -> Answer),
+    With(fn() -> Expected),
     /// At the step limit, which undoes its writes.
     Never,
 }
@@ -69,8 +69,8 @@ const CALLS: [(Calling, &str); 4] = [
 ];
 
 const ENDINGS: [(&str, Ending); 24] = {
-    use Answer::{Error, Integer, Null};
     use Ending::With;
+    use Expected::{Error, Integer, Null};
     [
         ("return all", Ending::AllReplies),
         ("return table.remove(all)", Ending::LastReply),
@@ -80,13 +80,16 @@ const ENDINGS: [(&str, Ending); 24] = {
         ("return false", With(|| Null)),
         ("return true", With(|| Integer(1))),
         ("return -3.9, 5", With(|| Integer(-3))),
-        ("return 'a\\0' .. 1", With(|| Answer::bulk("a\x001"))),
+        ("return 'a\\0' .. 1", With(|| Expected::bulk("a\x001"))),
         ("return unpack", With(|| Null)),
-        ("return {1, {}, nil, 2}", With(|| Answer::array([Integer(1), Answer::array([])]))),
-        ("return {double = 2.5}", With(|| Answer::Double(2.5))),
-        ("return {map = {a = 1}}", With(|| Answer::map([("a", Integer(1))]))),
-        ("return {set = {a = 1}}", With(|| Answer::unordered(Answer::singles(["a"]), Shape::Set))),
-        ("return redis.status_reply('DONE')", With(|| Answer::Status("DONE"))),
+        ("return {1, {}, nil, 2}", With(|| Expected::array([Integer(1), Expected::array([])]))),
+        ("return {double = 2.5}", With(|| Expected::Double(2.5))),
+        ("return {map = {a = 1}}", With(|| Expected::map([("a", Integer(1))]))),
+        (
+            "return {set = {a = 1}}",
+            With(|| Expected::unordered(Expected::singles(["a"]), Shape::Set)),
+        ),
+        ("return redis.status_reply('DONE')", With(|| Expected::Status("DONE"))),
         ("return redis.error_reply('MY fault')", With(|| Error("MY fault"))),
         ("return redis.error_reply('fault')", With(|| Error("ERR fault"))),
         ("error('fault', 0)", With(|| Error("ERR fault script: "))),
@@ -95,7 +98,7 @@ const ENDINGS: [(&str, Ending); 24] = {
         ("global = 1", With(|| Error("ERR user_"))),
         ("redis.call('none')", With(|| Error("ERR Unknown Redis command"))),
         ("redis.call('GET', {})", With(|| Error("ERR Lua redis lib command arguments"))),
-        ("return {pcall(error, 'x', 0)}", With(|| Answer::array([Null, Answer::bulk("x")]))),
+        ("return {pcall(error, 'x', 0)}", With(|| Expected::array([Null, Expected::bulk("x")]))),
     ]
 };
 

@@ -180,8 +180,8 @@ impl Reader {
         }
         let end = self.0.find([' ', '\n', '+', '|', ')', ']', '}']);
         (word, self.0) = self.0.split_at(end.unwrap_or(self.0.len()));
-        match word.split_once("..").map(|(least, most)| (least.parse(), most.parse())) {
-            Some((Ok(least), Ok(most))) => Part::Number(least, most),
+        match word.split_once("..").map(|(min, max)| (min.parse(), max.parse())) {
+            Some((Ok(min), Ok(max))) => Part::Number(min, max),
             _ if word.starts_with(char::is_lowercase) => Part::Name(word),
             _ => Part::Literal(word),
         }

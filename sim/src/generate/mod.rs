@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use driftless_core::command::spec::flag;
 use driftless_core::command::{self, Merging, Spec};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use crate::check::model::database::{self, Bytes};
 use crate::draw::pick;
@@ -76,22 +76,22 @@ pub struct Generator {
 
 impl Generator {
     /// A generator of the rows that `admits` accepts.
-    pub fn new(chance: &mut Chance, admits: impl Fn(&Spec) -> bool) -> Self {
-        let types: Vec<_> = (0..chance.between(1, 4)).map(|_| pick(chance, &TYPES)).collect();
-        Self::of(types, chance, admits)
+    pub fn new(rng: &mut Rng, admits: impl Fn(&Spec) -> bool) -> Self {
+        let types: Vec<_> = (0..rng.between(1, 4)).map(|_| pick(rng, &TYPES)).collect();
+        Self::of(types, rng, admits)
     }
 
     /// A generator for [`Self::on_keys`] in an eventual keyspace. Some of its options are refused.
-    pub(crate) fn of_eventual(chance: &mut Chance, meets_0_7: bool) -> Self {
+    pub(crate) fn of_eventual(rng: &mut Rng, meets_0_7: bool) -> Self {
         let mut types = vec!["string", "hash", "hash", "set", "sorted-set"];
-        types.extend(chance.chance(1, 3).then(|| pick(chance, &["bitmap", "geo"])));
+        types.extend(rng.chance(1, 3).then(|| pick(rng, &["bitmap", "geo"])));
         let merges = |spec: &Spec| !matches!(spec.merging, Merging::Refused(_));
         // Release 0.7 looks for the key of DEBUG OBJECT in a consensus partition.
         let has_key = |spec: &Spec| !(spec.keys.is_empty() || meets_0_7 && spec.has(flag::ADMIN));
-        Self::of(types, chance, |spec| has_key(spec) && merges(spec))
+        Self::of(types, rng, |spec| has_key(spec) && merges(spec))
     }
 
-    fn of(types: Vec<&'static str>, chance: &mut Chance, admits: impl Fn(&Spec) -> bool) -> Self {
+    fn of(types: Vec<&'static str>, rng: &mut Rng, admits: impl Fn(&Spec) -> bool) -> Self {
         let mut rows = [Vec::new(), Vec::new(), Vec::new()];
         for row in GRAMMAR.rows.values() {
             let Spec { name, docs, .. } = *row.spec;
@@ -105,7 +105,7 @@ impl Generator {
             };
             rows[class].extend(std::iter::repeat_n(row, row.weight));
         }
-        let many = pick(chance, &[3, 12, 40, 160]);
+        let many = pick(rng, &[3, 12, 40, 160]);
         let bodies = vec![&BODIES[0]];
         Self {
             types,
@@ -152,7 +152,7 @@ impl Generator {
     }
 
     /// Adds scripts with other ways to call and to end. If `may_loop`, one runs into its limit.
-    pub(crate) fn add_bodies(&mut self, chance: &mut Chance, may_loop: bool) {
+    pub(crate) fn add_bodies(&mut self, rng: &mut Rng, may_loop: bool) {
         for at in 0..8 {
             let fits = |body: &&Body| match body.ending() {
                 _ if at % 3 != 2 && body.shebang == Shebang::NoWrites => false,
@@ -160,49 +160,49 @@ impl Generator {
                 Ending::AllReplies | Ending::LastReply => (1..4).contains(&at),
                 Ending::With(_) => at >= 4 || at == 0 && !may_loop,
             };
-            self.bodies.push(pick(chance, &BODIES.iter().filter(fits).collect::<Vec<_>>()));
+            self.bodies.push(pick(rng, &BODIES.iter().filter(fits).collect::<Vec<_>>()));
         }
     }
 
     /// Adds commands that feed queues of one type. Returns the rule for commands that wait there.
-    pub(crate) fn add_queues(&mut self, chance: &mut Chance) -> &'static str {
+    pub(crate) fn add_queues(&mut self, rng: &mut Rng) -> &'static str {
         let rules = [
             ("feeding_list", "awaiting_list"),
             ("feeding_zset", "awaiting_zset"),
             ("feeding_stream", "awaiting_stream"),
         ];
-        let (feeding, awaiting) = pick(chance, &rules);
+        let (feeding, awaiting) = pick(rng, &rules);
         self.feeding = Some(feeding);
         awaiting
     }
 
     /// A command that feeds a queue: alone, in a transaction, or in a script.
-    pub(crate) fn feed(&self, chance: &mut Chance, unix_millis: u64) -> Vec<Command> {
+    pub(crate) fn feed(&self, rng: &mut Rng, unix_millis: u64) -> Vec<Command> {
         let Some(rule) = self.feeding else { return Vec::new() };
-        let command = self.of_rule(rule, chance, unix_millis);
-        match chance.up_to(3) {
+        let command = self.of_rule(rule, rng, unix_millis);
+        match rng.up_to(3) {
             0 => vec![vec!["MULTI".into()], command, vec!["EXEC".into()]],
-            1 => vec![script::wrap("EVAL", pick(chance, &self.bodies), b"{a}", &[command])],
+            1 => vec![script::wrap("EVAL", pick(rng, &self.bodies), b"{a}", &[command])],
             _ => vec![command],
         }
     }
 
     /// The words that a rule of the grammar makes.
-    pub(crate) fn of_rule(&self, rule: &str, chance: &mut Chance, unix_millis: u64) -> Command {
-        Words::new(self, chance, unix_millis).rule(rule)
+    pub(crate) fn of_rule(&self, rule: &str, rng: &mut Rng, unix_millis: u64) -> Command {
+        Words::new(self, rng, unix_millis).rule(rule)
     }
 
     /// The next commands of a client. `unix_millis` is the present time.
-    pub(crate) fn burst(&self, chance: &mut Chance, unix_millis: u64) -> Burst {
-        let mut words = Words::new(self, chance, unix_millis);
+    pub(crate) fn burst(&self, rng: &mut Rng, unix_millis: u64) -> Burst {
+        let mut words = Words::new(self, rng, unix_millis);
         let mut burst = Burst::default();
-        for _ in 0..words.chance.between(1, 4) {
-            match words.chance.up_to(19) {
+        for _ in 0..words.rng.between(1, 4) {
+            match words.rng.up_to(19) {
                 0..8 => burst.commands.push(words.on_keys()),
                 8..13 => words.transaction(&mut burst.commands),
                 13..16 => burst.commands.push(words.script()),
                 _ => {
-                    let row = pick(words.chance, &self.rows[2]);
+                    let row = pick(words.rng, &self.rows[2]);
                     burst.commands.push(words.command(row));
                     if row.sender == Sender::Last {
                         return Burst { is_last: true, ..burst };
@@ -210,53 +210,53 @@ impl Generator {
                 }
             }
         }
-        if words.chance.chance(1, 5) {
+        if words.rng.chance(1, 5) {
             // It has to see the writes before it, although it names none of their keys.
             burst.commands.push(vec!["DBSIZE".into()]);
         }
         burst
     }
 
-    /// Learns from an answer, so that later commands can name its ids, cursors and payloads.
-    pub(crate) fn hear(&mut self, command: &Command, answer: &[u8]) {
-        let is_fault = [&b"-TRYAGAIN"[..], b"-CLUSTERDOWN"].iter().any(|it| answer.starts_with(it));
+    /// Learns from a reply, so that later commands can name its ids, cursors and payloads.
+    pub(crate) fn hear(&mut self, command: &Command, reply: &[u8]) {
+        let is_fault = [&b"-TRYAGAIN"[..], b"-CLUSTERDOWN"].iter().any(|it| reply.starts_with(it));
         if !self.goes_on || !is_fault {
-            self.heard.add(command, answer);
+            self.heard.add(command, reply);
         }
     }
 
     /// One command of a row that has arguments in the grammar.
-    pub fn of_row(&self, row: &'static Row, chance: &mut Chance, unix_millis: u64) -> Command {
-        Words::new(self, chance, unix_millis).command(row)
+    pub fn of_row(&self, row: &'static Row, rng: &mut Rng, unix_millis: u64) -> Command {
+        Words::new(self, rng, unix_millis).command(row)
     }
 
     /// One command on keys, without a transaction or a script around it.
-    pub(crate) fn on_keys(&self, chance: &mut Chance, unix_millis: u64) -> Command {
-        Words::new(self, chance, unix_millis).on_keys()
+    pub(crate) fn on_keys(&self, rng: &mut Rng, unix_millis: u64) -> Command {
+        Words::new(self, rng, unix_millis).on_keys()
     }
 }
 
 impl Words<'_> {
     fn on_keys(&mut self) -> Command {
         if let Some(rule) = self.generator.feeding
-            && self.chance.chance(1, 30)
+            && self.rng.chance(1, 30)
         {
             return self.rule(rule);
         }
-        if self.chance.chance(1, 3)
+        if self.rng.chance(1, 3)
             && let Some(next) = self.generator.heard.next_of_scan()
-            && self.chance.chance(1, 2)
+            && self.rng.chance(1, 2)
         {
             return next;
         }
-        let class = usize::from(self.chance.chance(1, 4));
-        let row = pick(self.chance, &self.generator.rows[class]);
+        let class = usize::from(self.rng.chance(1, 4));
+        let row = pick(self.rng, &self.generator.rows[class]);
         let empties = row.spec.has(flag::WRITE) && row.spec.keys.is_empty();
-        if empties && self.chance.chance(2, 3) {
+        if empties && self.rng.chance(2, 3) {
             return self.on_keys();
         }
         let mut command = self.command(row);
-        if self.chance.chance(1, 12) {
+        if self.rng.chance(1, 12) {
             self.spoil(&mut command, 1 + usize::from(row.spec.name.contains('|')));
         }
         if self.generator.meets_0_7 && row.spec.docs.group == DOCUMENTS {
@@ -267,9 +267,9 @@ impl Words<'_> {
 
     /// Makes a mistake in the arguments from `first` on.
     fn spoil(&mut self, command: &mut Command, first: usize) {
-        let wrong = pick(self.chance, &WRONG).into();
-        let at = self.chance.between(first as u64, command.len() as u64) as usize;
-        match (self.chance.up_to(4), command.get(at).cloned()) {
+        let wrong = pick(self.rng, &WRONG).into();
+        let at = self.rng.between(first as u64, command.len() as u64) as usize;
+        match (self.rng.up_to(4), command.get(at).cloned()) {
             (_, None) => command.push(wrong),
             (0, _) => command.truncate(at),
             (1, _) => _ = command.remove(at),
@@ -288,47 +288,47 @@ impl Words<'_> {
                 continue;
             }
             let joins = spec.is_some_and(|spec| !spec.keys.is_empty());
-            if joins || self.chance.chance(1, 6) {
+            if joins || self.rng.chance(1, 6) {
                 return command;
             }
         }
     }
 
     fn transaction(&mut self, commands: &mut Vec<Command>) {
-        self.may_stray = self.chance.chance(1, if self.generator.crosses { 2 } else { 20 });
-        if self.chance.chance(1, 5) {
+        self.may_stray = self.rng.chance(1, if self.generator.crosses { 2 } else { 20 });
+        if self.rng.chance(1, 5) {
             let key = self.key("generic");
             let [watch, delete] = ["WATCH", "DEL"].map(|name| vec![name.into(), key.clone()]);
-            if self.chance.chance(1, 4) {
+            if self.rng.chance(1, 4) {
                 // The key is missing at both ends, and exists in between.
                 let create = vec!["INCR".into(), key];
                 commands.extend([delete.clone(), watch, create, delete]);
             } else {
                 commands.push(watch);
             }
-            commands.extend(self.chance.chance(1, 2).then(|| self.on_keys()));
+            commands.extend(self.rng.chance(1, 2).then(|| self.on_keys()));
         }
         commands.push(vec!["MULTI".into()]);
-        for _ in 0..self.chance.up_to(16) {
-            commands.push(match self.chance.up_to(39) {
+        for _ in 0..self.rng.up_to(16) {
+            commands.push(match self.rng.up_to(39) {
                 0 => self.script(),
                 1 => vec!["ECHO".into(), "queued".into()],
                 _ => self.joining(),
             });
         }
-        commands.push(vec![if self.chance.chance(1, 30) { "DISCARD" } else { "EXEC" }.into()]);
+        commands.push(vec![if self.rng.chance(1, 30) { "DISCARD" } else { "EXEC" }.into()]);
     }
 
     fn script(&mut self) -> Command {
-        let mut calls: Vec<_> = (0..self.chance.between(1, 4)).map(|_| self.joining()).collect();
-        if self.chance.chance(1, 10)
+        let mut calls: Vec<_> = (0..self.rng.between(1, 4)).map(|_| self.joining()).collect();
+        if self.rng.chance(1, 10)
             && let Some(row) = self.generator.rows[2].iter().find(|it| it.spec.name == "publish")
         {
             calls.insert(0, self.command(row));
         }
-        let name = pick(self.chance, &["EVAL", "EVAL", "EVALSHA", "FCALL"]);
-        let name = format!("{name}{}", if self.chance.chance(1, 6) { "_RO" } else { "" });
-        script::wrap(&name, pick(self.chance, &self.generator.bodies), &self.key("generic"), &calls)
+        let name = pick(self.rng, &["EVAL", "EVAL", "EVALSHA", "FCALL"]);
+        let name = format!("{name}{}", if self.rng.chance(1, 6) { "_RO" } else { "" });
+        script::wrap(&name, pick(self.rng, &self.generator.bodies), &self.key("generic"), &calls)
     }
 }
 
@@ -388,11 +388,11 @@ mod tests {
 
     #[test]
     fn the_grammar_agrees_with_the_table_on_arity_and_keys() {
-        let chance = &mut Chance::new(Seed::from_number(1), 0);
-        let generator = Generator::new(chance, |_| true);
+        let rng = &mut Rng::new(Seed::from_number(1), 0);
+        let generator = Generator::new(rng, |_| true);
         let is_sent = |row: &&Row| matches!(row.sender, Sender::Any | Sender::Fails | Sender::Last);
         for row in GRAMMAR.rows.values().filter(is_sent).cycle().take(10_000) {
-            let command = Words::new(&generator, chance, 0).command(row);
+            let command = Words::new(&generator, rng, 0).command(row);
             assert_eq!(spec_of(&command).map(|spec| spec.name), Some(row.spec.name), "{command:?}");
             let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
             let mut buffer = ArgsBuffer::default();

@@ -11,12 +11,12 @@ use std::mem;
 use driftless_core::Liveness;
 use driftless_core::cluster::{Cluster, GossipTiming, Member};
 
+use crate::coverage::rare::Rare;
+use crate::hardware::network::{Links, MAX_NODES};
+use crate::hardware::queue::{SECOND, Time};
 use crate::machines::Machines;
 use crate::machines::tracing::id_of;
-use crate::network::{Links, MOST_NODES};
 use crate::options::Options;
-use crate::queue::{SECOND, Time};
-use crate::rare::Rare;
 
 /// The port of the first address.
 const PORT: u16 = 16_379;
@@ -54,7 +54,7 @@ struct Host {
     resolved: BTreeMap<usize, Address>,
     lookup_at: Time,
     /// The last address of each node in its gossip.
-    learned: [Option<Address>; MOST_NODES],
+    learned: [Option<Address>; MAX_NODES],
 }
 
 impl AddressBook {
@@ -212,20 +212,20 @@ impl Machines {
     /// Gossip has to merge the healed core wherever one node has the address of another, be it that
     /// of a dead member. Only if that leaves islands does an operator help.
     pub(crate) fn join_islands(&mut self, options: &Options) {
-        let book = &self.address_book;
+        let account_for = &self.address_book;
         // A dead member may be forgotten at any moment.
         let remembers = options.gossip.forget_after == GossipTiming::default().forget_after;
         let knows = |node: usize, other: usize| {
             let is_other = |it: &Member| {
-                (it.node, it.address) == (id_of(other), book.of(other).socket())
+                (it.node, it.address) == (id_of(other), account_for.of(other).socket())
                     && it.liveness != Liveness::Left
             };
             let gossip = self.nodes[node].gossip.machine.as_ref();
             let has_address = remembers
-                && !book.hosts[other].will_change
+                && !account_for.hosts[other].will_change
                 && gossip.is_some_and(|it| it.members().any(is_other));
             let is_cut = self.network.cut.has(node, other) || self.network.cut.has(other, node);
-            !is_cut && (has_address || book.hosts[node].named().any(|it| it == other))
+            !is_cut && (has_address || account_for.hosts[node].named().any(|it| it == other))
         };
         let mut island: Vec<_> = self.core().take(1).collect();
         while let Some(next) = self.core().find(|node| {

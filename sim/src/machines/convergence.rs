@@ -7,11 +7,11 @@ use crate::check::eventual::handed_over;
 use crate::check::liveness::{CONVERGED, LIVENESS};
 use crate::check::one_owner::differing_key;
 use crate::check::{Checkers, watch_guarantees};
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::Time;
 use crate::machines::Machines;
 use crate::machines::memory_corruption::CORRUPTIBLE;
 use crate::options::Options;
-use crate::queue::Time;
 
 impl Machines {
     /// Why an eventual partition has not converged in the healed core, and the checker that would

@@ -15,7 +15,7 @@ pub struct Counts {
     /// Bytes of the longest of them.
     pub longest_command: usize,
     /// Answers that were no errors.
-    pub answers: u64,
+    pub replies: u64,
     /// Faults injected.
     pub faults: u64,
     /// Simulation events.
@@ -39,5 +39,5 @@ pub struct Counts {
     /// Coverage of rare situations.
     pub coverage: Coverage,
     /// How often each row of the command table was applied.
-    pub rows: crate::rows::RowCounts,
+    pub rows: crate::coverage::rows::RowCounts,
 }

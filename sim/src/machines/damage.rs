@@ -3,9 +3,9 @@
 use driftless_core::{EngineId, NodeId, PartitionId};
 
 use crate::check::{Checkers, Moment};
-use crate::disk::{Damage, Disk};
-use crate::machines::chances::Concern;
+use crate::hardware::disk::{Damage, Disk};
 use crate::machines::node::{Node, Thread};
+use crate::machines::rngs::Concern;
 use crate::machines::{Context, Machines};
 use crate::options::Options;
 use crate::trace::{Kind, Party, tell};
@@ -24,10 +24,10 @@ impl Context<'_> {
             self.lose_disk(node, how);
             return;
         }
-        let chance = self.machines.streams.of(Concern::Damage(node));
-        let thread = chance.up_to(u64::from(self.options.engines) - 1) as usize;
+        let rng = self.machines.streams.of(Concern::Damage(node));
+        let thread = rng.up_to(u64::from(self.options.engines) - 1) as usize;
         let disk = &mut self.machines.nodes[node].threads[thread].disk;
-        let Some((file, at)) = disk.damage(how, chance) else { return };
+        let Some((file, at)) = disk.damage(how, rng) else { return };
         self.findings.disks.iter_mut().for_each(|disks| disks.harmed(node));
         self.machines.nodes[node].damaged = true;
         self.machines.nodes[node].has_lost_disk = true;

@@ -11,14 +11,14 @@ use driftless_core::{DiskBatch, DiskOp, EngineId, FileId, NodeId, SyncToken};
 
 use crate::check::Moment;
 use crate::check::promise_is_durable::FSYNC_POLICY;
-use crate::disk::Cut;
-use crate::machines::chances::Concern;
+use crate::hardware::disk::Cut;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::event::SimEvent;
 use crate::machines::node::Input;
+use crate::machines::rngs::Concern;
 use crate::machines::wake_ups::{SOONEST, tag};
 use crate::machines::{Context, Machines};
 use crate::pool::Pool;
-use crate::queue::{MS, Time};
 use crate::trace::{Kind, Party, tell};
 
 /// The threads of a disk. Unless syncs overlap, the first one does all the work.
@@ -276,8 +276,8 @@ impl Context<'_> {
     /// The limit is twice the interval, for its clock may run slow.
     pub(crate) fn check_interval(&mut self, node: usize, thread: usize) {
         let worker = &self.machines.nodes[node].threads[thread].worker;
-        let most = 2 * self.options.timing.sync_every.0;
-        let late = worker.unsynced_since.is_some_and(|since| since + most < self.machines.now);
+        let max = 2 * self.options.timing.sync_every.0;
+        let late = worker.unsynced_since.is_some_and(|since| since + max < self.machines.now);
         if late
             && self.options.fsync == Fsync::Interval
             && worker.queues[..SNAPSHOTS].iter().all(|queue| queue.state == State::Idle)

@@ -9,13 +9,13 @@ use driftless_core::{EngineId, FileId, NodeId, Outline, PartitionId, Recovery, S
 
 use crate::check::rings::Rings;
 use crate::check::{DiskProbe, Moment};
-use crate::disk::Disk;
+use crate::hardware::disk::Disk;
 use crate::machines::{Context, Machines};
 use crate::options::Options;
 
 impl Context<'_> {
     /// Reads the disks that the checkers ask for.
-    pub(crate) fn answer_probes(&mut self) {
+    pub(crate) fn reply_to_probes(&mut self) {
         while let Some(probe) = self.checkers.next_disk_probe() {
             std::hint::cold_path();
             let at = Moment(self.machines.now);

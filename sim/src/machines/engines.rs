@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use driftless_core::wal::{RegroupError, Regrouping};
 use driftless_core::{DiskOp, EngineId};
 
-use crate::disk::Disk;
+use crate::hardware::disk::Disk;
 use crate::machines::Context;
 use crate::machines::node::Thread;
 use crate::pool::Pool;
@@ -50,7 +50,7 @@ impl Context<'_> {
             logs.begin_engine(engine, &disk.written_listing());
             logs.note_synced_end(disk.synced_end);
             while let Some(file) = logs.wants() {
-                logs.feed_piece(&disk.sync_and_read(pool, file), true)?;
+                logs.feed_chunk(&disk.sync_and_read(pool, file), true)?;
                 write(&mut logs, &mut new, pool);
             }
             logs.end_engine()?;

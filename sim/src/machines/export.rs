@@ -12,11 +12,11 @@ use driftless_core::{FileId, Index, NodeId, PartitionId, Term, WallTime};
 
 use crate::check::Moment;
 use crate::check::export_fits::{Export, NAME, Part, digest_of_keys};
-use crate::clock::EPOCH_MS;
-use crate::disk::Disk;
+use crate::hardware::clock::EPOCH_MS;
+use crate::hardware::disk::Disk;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Context;
 use crate::machines::tracing::id_of;
-use crate::queue::{MS, Time};
 
 /// The files of one engine.
 pub(super) struct Source {
@@ -167,7 +167,7 @@ impl Source {
         let mut reading = Reading::new(self.config.clone(), Format::Current, &listing, wanted)
             .with_synced_end(self.disk.synced_end);
         while let Some(file) = reading.wants() {
-            reading.feed_piece(&self.disk.read(file), true).expect("an export reads any own log");
+            reading.feed_chunk(&self.disk.read(file), true).expect("an export reads any own log");
         }
         reading.finish()
     }

@@ -9,15 +9,15 @@ use driftless_core::{ClusterId, NodeId};
 
 use crate::check::Moment;
 use crate::check::gossip::{Datagram, Turn};
+use crate::hardware::queue::Time;
 use crate::machines::addresses::Address;
-use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::links::Message;
 use crate::machines::node::{Input, NEVER};
+use crate::machines::rngs::Concern;
 use crate::machines::tracing::id_of;
 use crate::machines::wake_ups::CHECK_EVERY;
 use crate::machines::{Context, Machines};
-use crate::queue::Time;
 
 /// The cluster of all simulated nodes.
 pub(crate) const CLUSTER: ClusterId = ClusterId(0x5EED);

@@ -4,15 +4,15 @@ use driftless_core::NodeId;
 use driftless_core::engine::{frames, kind_of_frame};
 
 use crate::check::message_loop::Chain;
+use crate::hardware::network::{Fate, Links};
+use crate::hardware::queue::Time;
 use crate::hash::ByteHash;
 use crate::machines::addresses::Address;
-use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::node::Input;
+use crate::machines::rngs::Concern;
 use crate::machines::tracing::id_of;
 use crate::machines::{Context, Machines};
-use crate::network::{Fate, Links};
-use crate::queue::Time;
 use crate::trace::{Kind, Party};
 
 /// A message in flight, or a datagram.

@@ -4,7 +4,7 @@
 use driftless_core::store::Text;
 use driftless_core::{Engine, Key, Keyspace, PartitionId, ReplicaView};
 
-use crate::machines::chances::Concern;
+use crate::machines::rngs::Concern;
 use crate::machines::{Context, Machines};
 
 /// First letter of the keys that may be corrupted.
@@ -47,10 +47,10 @@ impl Corruption {
     /// Corrupts a key in a replica of a node, unless another one is still wrong. Each key is
     /// corrupted once.
     pub(crate) fn corrupt_key(&mut self, node: usize, context: &mut Context<'_>) {
-        let chance = context.machines.streams.of(Concern::Process(node));
+        let rng = context.machines.streams.of(Concern::Process(node));
         let partition =
-            PartitionId(1 + chance.up_to(u64::from(context.options.partitions) - 1) as u32);
-        let pick = chance.bits() as usize;
+            PartitionId(1 + rng.up_to(u64::from(context.options.partitions) - 1) as u32);
+        let pick = rng.bits() as usize;
         if context.options.factor == 1
             || !context.machines.has_spare_copies(context.options)
             || self.still_corrupted(context.machines).is_some()

@@ -2,7 +2,6 @@
 //! and draw no fault.
 
 mod addresses;
-pub(crate) mod chances;
 mod convergence;
 pub(crate) mod counts;
 mod damage;
@@ -21,6 +20,7 @@ mod process;
 pub(crate) mod reads;
 pub(crate) mod releases;
 pub(crate) mod reports;
+pub(crate) mod rngs;
 pub(crate) mod setup;
 pub(crate) mod side;
 pub(crate) mod tracing;
@@ -40,20 +40,20 @@ use driftless_core::rng::Seed;
 
 use crate::check::Checkers;
 use crate::check::rings::Rings;
+use crate::hardware::network::Network;
+use crate::hardware::queue::{Queue, Time};
 use crate::hash::TraceHash;
 use crate::machines::addresses::AddressBook;
-use crate::machines::chances::{Chances, Concern, Streams};
 use crate::machines::counts::Counts;
 use crate::machines::event::SimEvent;
 use crate::machines::findings::Findings;
 use crate::machines::links::{DropKind, Message};
 use crate::machines::node::Node;
 use crate::machines::releases::Releases;
+use crate::machines::rngs::{Concern, Rngs, Streams};
 use crate::machines::setup::{address_of, first_rings, new_node, placement};
-use crate::network::Network;
 use crate::options::Options;
 use crate::pool::Pool;
-use crate::queue::{Queue, Time};
 use crate::trace::Trace;
 
 /// All nodes, and the network between them.
@@ -95,7 +95,7 @@ pub(crate) struct Machines {
     gossip_out: Option<Box<ClusterOutputs>>,
     pub(crate) ready: VecDeque<(u8, u8)>,
     pub(crate) gossip_ready: VecDeque<u8>,
-    pub(crate) chances: Box<Chances>,
+    pub(crate) rngs: Box<Rngs>,
     pub(crate) streams: Streams,
 }
 
@@ -141,7 +141,7 @@ impl Machines {
             gossip_out: None,
             ready: VecDeque::new(),
             gossip_ready: VecDeque::new(),
-            chances: Box::new(Chances::new(root)),
+            rngs: Box::new(Rngs::new(root)),
             streams,
         }
     }

@@ -9,8 +9,9 @@ use driftless_core::{
 };
 
 use crate::check::message_loop::Chain;
-use crate::clock::Clock;
-use crate::disk::Disk;
+use crate::hardware::clock::Clock;
+use crate::hardware::disk::Disk;
+use crate::hardware::queue::Time;
 use crate::hash::ByteHash;
 use crate::machines::addresses::Address;
 use crate::machines::disks::Worker;
@@ -18,7 +19,6 @@ use crate::machines::reads::Reader;
 use crate::machines::reports::Reported;
 use crate::machines::work::Pools;
 use crate::pool::Pool;
-use crate::queue::Time;
 
 /// No wake-up is scheduled.
 pub(crate) const NEVER: Time = Time::MAX;

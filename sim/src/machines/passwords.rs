@@ -2,14 +2,14 @@
 
 use driftless_core::{Given, Secret, SecretOutcome, SecretWork};
 
+use crate::hardware::queue::MS;
 use crate::machines::Machines;
-use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
 use crate::machines::node::Input;
-use crate::queue::MS;
+use crate::machines::rngs::Concern;
 
 /// The shortest duration of a hash, and how much longer it may take.
-const LEAST: u64 = 5 * MS;
+const MIN: u64 = 5 * MS;
 const SPREAD: u64 = 50 * MS;
 
 impl Machines {
@@ -18,7 +18,7 @@ impl Machines {
         let machine = &mut self.nodes[node];
         let outcomes = work.secrets.iter().map(outcome).collect();
         machine.threads[thread].secrets.push_back((work.number, outcomes));
-        let at = self.now + LEAST + self.streams.of(Concern::Work(node)).up_to(SPREAD);
+        let at = self.now + MIN + self.streams.of(Concern::Work(node)).up_to(SPREAD);
         let node = node as u8;
         let thread = thread as u8;
         let boot = machine.boot;

@@ -1,17 +1,17 @@
 //! The settings of a process, its pauses and its graceful shutdown.
 
 use driftless_core::config::{ClientSettings, EngineConfig, Fsync, Server};
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{EngineId, NodeId};
 
 use crate::draw::{clients, stream, vary_settings};
-use crate::machines::chances::Concern;
+use crate::hardware::queue::Time;
 use crate::machines::event::SimEvent;
 use crate::machines::gossip::CLUSTER;
 use crate::machines::node::Input;
+use crate::machines::rngs::Concern;
 use crate::machines::{Context, Machines};
 use crate::options::Options;
-use crate::queue::Time;
 use crate::trace::{Kind, Party, Process, tell};
 
 impl Context<'_> {
@@ -77,8 +77,7 @@ impl Machines {
         if !options.settings_differ {
             return config;
         }
-        let varied =
-            vary_settings(config, &mut self.chance_of_run(node, stream::SETTINGS, options));
+        let varied = vary_settings(config, &mut self.rng_of_run(node, stream::SETTINGS, options));
         if !options.may_lose_writes() {
             return varied;
         }
@@ -90,8 +89,8 @@ impl Machines {
 
     /// The settings of a node's present run for its clients, unless they are the defaults.
     pub(crate) fn client_settings(&self, node: usize, options: &Options) -> Option<ClientSettings> {
-        let chance = &mut self.chance_of_run(node, stream::CLIENT_SETTINGS, options);
-        let mut settings = options.settings_differ.then(|| clients::draw(chance, options));
+        let rng = &mut self.rng_of_run(node, stream::CLIENT_SETTINGS, options);
+        let mut settings = options.settings_differ.then(|| clients::draw(rng, options));
         if options.sends_moving {
             settings.get_or_insert_default().withhold_moving = false;
         }
@@ -107,9 +106,9 @@ impl Machines {
         format!("{:020x}{:020x}", node + 1, self.nodes[node].boot)
     }
 
-    fn chance_of_run(&self, node: usize, stream: u64, options: &Options) -> Chance {
+    fn rng_of_run(&self, node: usize, stream: u64, options: &Options) -> Rng {
         let run = u64::from(self.nodes[node].boot) << 8 | node as u64;
-        Chance::new(Seed::from_number(options.seed), stream + run)
+        Rng::new(Seed::from_number(options.seed), stream + run)
     }
 
     /// Gives a process the right settings from its next start on.

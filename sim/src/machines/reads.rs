@@ -1,17 +1,17 @@
 //! The thread that reads files for a running engine. A bad read returns nothing, too little, wrong
 //! bits, or the bytes of another place.
 
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::{DiskRead, Event, FileId, Outputs};
 
 use crate::check::catches_up;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::MS;
 use crate::machines::Context;
-use crate::machines::chances::{Concern, Indices as _};
 use crate::machines::event::SimEvent;
 use crate::machines::node::Input;
+use crate::machines::rngs::{Concern, Indices as _};
 use crate::machines::wake_ups::tag;
-use crate::queue::MS;
-use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
 
 /// Amid faults, one of this number of reads goes wrong on a disk with hiccups.
@@ -56,14 +56,14 @@ impl Context<'_> {
         let place = &mut machine.threads[thread];
         let Some(read) = place.reader.open.take_if(|_| is_current) else { return };
         let mut bytes = place.disk.read_part(read.file, read.offset as usize, read.length);
-        let chance = self.machines.streams.of(Concern::Damage(node));
+        let rng = self.machines.streams.of(Concern::Damage(node));
         if std::mem::take(&mut place.reader.fails_next) {
             place.reader.has_failed = true;
             bytes.iter_mut().skip(16).take(16).for_each(|byte| *byte ^= 1);
-        } else if may_fail && !bytes.is_empty() && chance.chance(1, BAD_ONE_IN) {
+        } else if may_fail && !bytes.is_empty() && rng.chance(1, BAD_ONE_IN) {
             place.reader.has_failed = true;
-            let earlier = (read.offset as usize).saturating_sub(8 << chance.up_to(8));
-            spoil(&mut bytes, || place.disk.read_part(read.file, earlier, read.length), chance);
+            let earlier = (read.offset as usize).saturating_sub(8 << rng.up_to(8));
+            spoil(&mut bytes, || place.disk.read_part(read.file, earlier, read.length), rng);
         }
         self.machines.input(node, thread, Input::Read(read.token, bytes));
     }
@@ -79,8 +79,8 @@ impl Context<'_> {
                 tell!(self, Party::node(node), Kind::Engine, "p{id} sends its log files to n{to}");
             }
             Event::FeedLacksDisk { partition, to, .. } => {
-                let room = place.engine.as_ref().and_then(driftless_core::Engine::room);
-                let is_limited = room.is_some() || self.options.limits.volume_bytes < u64::MAX;
+                let headroom = place.engine.as_ref().and_then(driftless_core::Engine::headroom);
+                let is_limited = headroom.is_some() || self.options.limits.volume_bytes < u64::MAX;
                 let id = partition.0;
                 let to = to.0;
                 tell!(self, Party::node(node), Kind::Engine, "p{id} lacks disk for n{to}");
@@ -105,12 +105,12 @@ impl Context<'_> {
     }
 }
 
-fn spoil(bytes: &mut Vec<u8>, misdirected: impl FnOnce() -> Vec<u8>, chance: &mut Chance) {
-    let at = chance.index(bytes.len());
-    match chance.up_to(3) {
+fn spoil(bytes: &mut Vec<u8>, misdirected: impl FnOnce() -> Vec<u8>, rng: &mut Rng) {
+    let at = rng.index(bytes.len());
+    match rng.up_to(3) {
         0 => bytes.clear(),
         1 => bytes.truncate(at),
-        2 => bytes[at] ^= 1 << chance.up_to(7),
+        2 => bytes[at] ^= 1 << rng.up_to(7),
         _ => *bytes = misdirected(),
     }
 }

@@ -4,7 +4,7 @@
 use driftless_core::command::connection::{Buffered, Measured, Saves};
 use driftless_core::{ClientId, NodeId, Standing, Turn, budget};
 
-use crate::calls::call;
+use crate::coverage::calls::call;
 
 /// One report.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(crate) enum Report {
     OfNode,
     Unreachable,
     WaitsNoLonger,
-    /// A client has got the answer to `CLIENT NO-EVICT` with this value.
+    /// A client has got the reply to `CLIENT NO-EVICT` with this value.
     Protected(bool),
     Memory(budget::Report),
     SentinelPorts(Vec<(NodeId, u16)>),

@@ -3,16 +3,16 @@
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::placement::{Placement, Site};
 use driftless_core::ring::{Member, Ring, Settings};
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::{NodeId, PartitionId};
 
 use crate::check::rings::Rings;
 use crate::check::ttl_bounds::ClockErrors;
 use crate::check::{Checkers, Setup};
-use crate::clock::Clock;
+use crate::hardware::clock::Clock;
+use crate::hardware::queue::SECOND;
 use crate::machines::node::Node;
 use crate::options::Options;
-use crate::queue::SECOND;
 
 /// The address of a node for clients.
 pub(crate) fn address_of(node: u32) -> NodeAddress {
@@ -25,15 +25,15 @@ pub(crate) fn address_of(node: u32) -> NodeAddress {
     }
 }
 
-pub(super) fn new_node(at: usize, options: &Options, chance: &mut Chance) -> Node {
+pub(super) fn new_node(at: usize, options: &Options, rng: &mut Rng) -> Node {
     let settings = &options.clocks;
-    let offset = chance.up_to(settings.offset_ms * 2) as i64 - settings.offset_ms as i64;
-    let ppm = match chance.up_to(settings.ppm * 2) as i64 - settings.ppm as i64 {
+    let offset = rng.up_to(settings.offset_ms * 2) as i64 - settings.offset_ms as i64;
+    let ppm = match rng.up_to(settings.ppm * 2) as i64 - settings.ppm as i64 {
         between if !settings.extreme => between,
         _ if (at as u64 ^ options.seed).is_multiple_of(2) => settings.ppm as i64,
         _ => -(settings.ppm as i64),
     };
-    let mono = SECOND + chance.up_to(1_000 * SECOND);
+    let mono = SECOND + rng.up_to(1_000 * SECOND);
     let clock = Clock::new(0, mono, offset, ppm);
     Node::new(clock, options.engines, options.nodes, options.turn_cost)
 }
@@ -72,7 +72,7 @@ pub(crate) fn setup(options: &Options, placement: &Placement) -> Setup {
     let partitions = (1..=options.partitions).map(PartitionId);
     let clocks = &options.clocks;
     // A wall clock can be wrong by its initial offset, by steps in both directions, and by the time
-    // it stood still. Drift over some seconds and the delay of an answer add to that.
+    // it stood still. Drift over some seconds and the delay of a reply add to that.
     let frozen_ms = options.faults.longest / 1_000_000;
     let ppm = clocks.fault_ppm.max(clocks.ppm);
     let drift_ms = ppm * 30 / 1_000;
@@ -83,7 +83,7 @@ pub(crate) fn setup(options: &Options, placement: &Placement) -> Setup {
         replicas: partitions.map(|partition| placement.replicas(partition).to_vec()).collect(),
         clock_errors: ClockErrors { wall_ms, ppm },
         election_timeout: options.timing.election_timeout,
-        patience: options.timing.patience,
+        request_timeout: options.timing.request_timeout,
         recover_every: options.recover_every,
         fsync: options.fsync,
         may_lose_writes: options.may_lose_writes(),

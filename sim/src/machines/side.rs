@@ -4,9 +4,9 @@
 use driftless_core::ring::Ring;
 use driftless_core::{Engine, NodeId, PartitionId, ReplicaView};
 
+use crate::hardware::queue::Time;
 use crate::machines::Machines;
 use crate::machines::tracing::id_of;
-use crate::queue::Time;
 
 /// Nodes that hear each other without faults, at least through one of them, and hear nobody else.
 /// They all follow the same ring.

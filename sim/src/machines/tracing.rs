@@ -5,11 +5,11 @@ use driftless_core::ring::{Ring, State};
 use driftless_core::{NodeId, PartitionId};
 
 use crate::coverage::Situation;
+use crate::hardware::network::Links;
+use crate::hardware::queue::MS;
 use crate::machines::links::DropKind;
 use crate::machines::{Context, Machines};
-use crate::network::Links;
 use crate::options::Options;
-use crate::queue::MS;
 use crate::trace::{Kind, Party, Record};
 
 impl Context<'_> {

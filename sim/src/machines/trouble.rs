@@ -2,8 +2,8 @@
 
 use driftless_core::{Engine, Role};
 
+use crate::coverage::rare::NodeState;
 use crate::machines::Machines;
-use crate::rare::NodeState;
 
 impl Machines {
     /// The rarest of these states that one of a node's engines or replicas is in.

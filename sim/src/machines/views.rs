@@ -118,7 +118,7 @@ impl Machines {
 
     /// Whether every partition has several copies, and keeps them.
     pub(super) fn has_spare_copies(&self, options: &Options) -> bool {
-        let may_lower_factor = options.elastic.has_operator() && options.elastic.least_factor == 1;
+        let may_lower_factor = options.elastic.has_operator() && options.elastic.min_factor == 1;
         !may_lower_factor && self.rings.newest().rows().all(|(_, row)| row.voters().len() > 1)
     }
 

@@ -1,9 +1,9 @@
 //! The inputs and wake-ups that give an engine its next turn.
 
+use crate::hardware::queue::Time;
 use crate::machines::event::SimEvent;
 use crate::machines::node::{Input, NEVER};
 use crate::machines::{Context, Machines};
-use crate::queue::Time;
 
 /// After this number of turns, an engine checks itself, and the checkers look at all of its
 /// replicas. In other turns they look only at those that have changed.

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use driftless_core::{Pool, Work};
 
+use crate::coverage::rare::Rare;
 use crate::machines::Context;
-use crate::machines::chances::Concern;
 use crate::machines::event::SimEvent;
-use crate::rare::Rare;
+use crate::machines::rngs::Concern;
 
 /// One in this number of long commands takes much longer than the others, so that messages of all
 /// kinds arrive meanwhile.
@@ -49,12 +49,12 @@ impl Context<'_> {
         let events = if self.machines.settling { queue.len() } else { 1 };
         // The final checks have time limits, which no fault may use up.
         let may_be_slow = !self.options.is_calm() && !self.machines.settling;
-        let chance = self.machines.streams.of(Concern::Work(node));
-        let slow = if chance.chance(1, SLOW) && may_be_slow { 250 } else { 1 };
+        let rng = self.machines.streams.of(Concern::Work(node));
+        let slow = if rng.chance(1, SLOW) && may_be_slow { 250 } else { 1 };
         let takes = if is_slow_query {
             self.options.work_takes * SLOW_QUERY_FACTOR * queue.len() as u64
         } else {
-            chance.up_to(self.options.work_takes) * slow
+            rng.up_to(self.options.work_takes) * slow
         };
         let at = self.machines.now + takes;
         let node = node as u8;

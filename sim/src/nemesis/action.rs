@@ -5,9 +5,9 @@ use std::fmt;
 
 use driftless_core::time::Span;
 
-use crate::disk::Damage;
-use crate::network::Links;
-use crate::queue::{MS, Time};
+use crate::hardware::disk::Damage;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::settings::Value as _;
 
 /// One change of the world. Nodes count from 0.

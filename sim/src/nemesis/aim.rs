@@ -1,22 +1,22 @@
-//! Watches for the [windows](crate::window), and decides which openings are hit.
+//! Watches for the [windows](crate::coverage::window), and decides which openings are hit.
 //!
 //! Each seed aims at some windows. When one of them opens, clients rush in, often
 //! together with a blow. Besides, any event may trigger the blows of its window.
 
 use std::collections::BTreeMap;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{Event, PartitionId, Role};
 
+use crate::coverage::window::{ANY, Blow, Sign, WINDOWS};
 use crate::draw::stream;
 use crate::fault::Fault;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Context;
-use crate::machines::chances::{Concern, Indices as _};
+use crate::machines::rngs::{Concern, Indices as _};
 use crate::nemesis::Nemesis;
 use crate::nemesis::steps::FaultStep;
 use crate::options::Options;
-use crate::queue::{MS, Time};
-use crate::window::{ANY, Blow, Sign, WINDOWS};
 
 /// A window often opens at all nodes or partitions at once. Within this time, it is hit only once.
 const SAME_OPENING: Time = 50 * MS;
@@ -55,8 +55,8 @@ enum Place {
 
 impl Aim {
     pub(super) fn new(options: &Options) -> Self {
-        let mut chance = Chance::new(Seed::from_number(options.seed), stream::WINDOWS);
-        let chosen = (0..WINDOWS.len()).filter(|at| chance.chance(1, WINDOWS[*at].one_in));
+        let mut rng = Rng::new(Seed::from_number(options.seed), stream::WINDOWS);
+        let chosen = (0..WINDOWS.len()).filter(|at| rng.chance(1, WINDOWS[*at].one_in));
         let targets = chosen.map(|window| Aimed { window, hits: 0, spared_until: 0 }).collect();
         Self { targets, signs: BTreeMap::new() }
     }
@@ -80,10 +80,10 @@ impl Aim {
 
     /// Whether this opening is hit. Each hit makes the next one less likely, so that frequent
     /// windows leave time for rare ones.
-    fn hits(&mut self, window: usize, now: Time, chance: &mut Chance) -> bool {
+    fn hits(&mut self, window: usize, now: Time, rng: &mut Rng) -> bool {
         let aimed = self.targets.iter_mut().find(|it| it.window == window);
         let Some(aimed) = aimed.filter(|it| it.spared_until <= now) else { return false };
-        let hits = chance.chance(3, 4 * 3_u64.pow(aimed.hits));
+        let hits = rng.chance(3, 4 * 3_u64.pow(aimed.hits));
         if hits {
             aimed.hits += 1;
             aimed.spared_until = now + SAME_OPENING;
@@ -175,17 +175,17 @@ impl Nemesis {
         if now < context.machines.quiet_until {
             return;
         }
-        let chance = context.machines.streams.of(Concern::Triggers(opening.node));
-        let is_hit = self.aim.hits(window, now, chance);
-        let blow = if is_hit && chance.chance(1, 2) {
-            aimed_blow(window, options, chance)
+        let rng = context.machines.streams.of(Concern::Triggers(opening.node));
+        let is_hit = self.aim.hits(window, now, rng);
+        let blow = if is_hit && rng.chance(1, 2) {
+            aimed_blow(window, options, rng)
         } else {
-            triggered_blow(window, options, chance)
+            triggered_blow(window, options, rng)
         };
         // Either before the next event, or a few messages later.
-        let is_prompt = chance.chance(if is_hit { 3 } else { 2 }, 4);
-        let pause = if is_prompt { 1 } else { chance.up_to(5 * MS) };
-        let is_wild = is_hit && options.faults.relentless && chance.chance(1, 3);
+        let is_prompt = rng.chance(if is_hit { 3 } else { 2 }, 4);
+        let pause = if is_prompt { 1 } else { rng.up_to(5 * MS) };
+        let is_wild = is_hit && options.faults.relentless && rng.chance(1, 3);
         if is_hit {
             self.schedule(1, FaultStep::Rush(opening), context);
         }
@@ -198,23 +198,23 @@ impl Nemesis {
 }
 
 /// One of the blows that a seed allows, mostly one of the window's own.
-fn aimed_blow(window: usize, options: &Options, chance: &mut Chance) -> Option<(Fault, Blow)> {
+fn aimed_blow(window: usize, options: &Options, rng: &mut Rng) -> Option<(Fault, Blow)> {
     let allowed = |blows: &[(Fault, Blow)]| -> Vec<_> {
         blows.iter().copied().filter(|(fault, _)| options.may(*fault)).collect()
     };
     let own = allowed(WINDOWS[window].blows);
-    let blows = if own.is_empty() || chance.chance(1, 4) { allowed(ANY) } else { own };
-    (!blows.is_empty()).then(|| blows[chance.index(blows.len())])
+    let blows = if own.is_empty() || rng.chance(1, 4) { allowed(ANY) } else { own };
+    (!blows.is_empty()).then(|| blows[rng.index(blows.len())])
 }
 
 /// A blow of a triggered fault, as often as the setting `trigger` says.
-fn triggered_blow(window: usize, options: &Options, chance: &mut Chance) -> Option<(Fault, Blow)> {
+fn triggered_blow(window: usize, options: &Options, rng: &mut Rng) -> Option<(Fault, Blow)> {
     let sign = WINDOWS[window].sign;
     let blows = WINDOWS[window].blows;
     // Appends are far more frequent than events.
     let whole = if matches!(sign, Sign::Append) { 2_000 } else { 100 };
-    let is_due = !blows.is_empty() && chance.chance(options.faults.trigger, whole);
-    let blow = is_due.then(|| blows[chance.index(blows.len())]);
+    let is_due = !blows.is_empty() && rng.chance(options.faults.trigger, whole);
+    let blow = is_due.then(|| blows[rng.index(blows.len())]);
     blow.filter(|(fault, _)| fault.is_triggered() && options.may(*fault))
 }
 

@@ -1,11 +1,11 @@
 //! Sends clients to a node that is in trouble, or to a leader shortly before its trouble begins.
 
 use crate::fault::Fault;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::steps::FaultStep;
-use crate::network::Links;
-use crate::queue::{MS, SECOND, Time};
 
 /// Most clients have connected after this time.
 const GATHERING: Time = 250 * MS;
@@ -14,7 +14,7 @@ impl Draw<'_> {
     /// Schedules the next ambush, in the seeds that have triggered faults.
     pub(super) fn schedule_ambush(&mut self, after: Time) {
         if self.target.options().faults.trigger > 0 {
-            let pause = after + self.target.chances().plan.up_to(2 * SECOND);
+            let pause = after + self.target.rngs().plan.up_to(2 * SECOND);
             self.later(pause, FaultStep::Ambush);
         }
     }
@@ -39,7 +39,7 @@ impl Draw<'_> {
             (Fault::IsolateLeader, Action::Links(links, LinkFault::Cut, election)),
             (Fault::CrashLeader, Action::Node(leader, NodeFault::Crash(election / 2))),
         ];
-        faults.rotate_left(self.target.chances().plan.up_to(3) as usize);
+        faults.rotate_left(self.target.rngs().plan.up_to(3) as usize);
         let allowed = faults.into_iter().find(|(fault, _)| self.target.options().may(*fault));
         let Some((fault, action)) = allowed else { return };
         self.target.context().counts.faults += 1;
@@ -52,7 +52,7 @@ impl Draw<'_> {
     /// In half of the cases, a node that is deposed, recovering or stale, if there is one.
     pub(super) fn any_in_trouble(&mut self) -> Option<usize> {
         let machines = self.target.context().machines;
-        let looks = machines.chances.triggers.chance(1, 2);
+        let looks = machines.rngs.triggers.chance(1, 2);
         let nodes = machines.core().filter(|_| looks);
         nodes.filter_map(|node| Some((machines.trouble(node)?, node))).min().map(|(_, node)| node)
     }

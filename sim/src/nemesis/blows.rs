@@ -2,13 +2,13 @@
 
 use driftless_core::PartitionId;
 
+use crate::coverage::window::{Blow, WINDOWS};
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::aim::Opening;
-use crate::network::Links;
-use crate::queue::{MS, Time};
 use crate::trace::{Kind, Party, tell};
-use crate::window::{Blow, WINDOWS};
 
 impl Draw<'_> {
     /// Lets the clients of all workloads act at once.

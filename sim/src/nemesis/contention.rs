@@ -2,9 +2,9 @@
 
 use driftless_core::PartitionId;
 
+use crate::hardware::queue::Time;
 use crate::nemesis::Draw;
 use crate::nemesis::action::NodeFault;
-use crate::queue::Time;
 
 impl Draw<'_> {
     /// Schedules reads or writes of a key at a node, `times` of them between two moments from now
@@ -17,15 +17,15 @@ impl Draw<'_> {
         (times, from, until): (u32, Time, Time),
     ) {
         for _ in 0..times {
-            let pause = self.target.chances().lease_ends.between(from.max(1), until.max(from + 1));
+            let pause = self.target.rngs().lease_ends.between(from.max(1), until.max(from + 1));
             self.hit_later(pause, node, NodeFault::Contend { key, writes });
         }
     }
 
     /// A contended key of a partition.
     pub(super) fn contended_key(&mut self, partition: PartitionId) -> u8 {
-        let most = self.target.options().workload.keys - 1;
-        let first = self.target.chances().lease_ends.up_to(most) as u8;
+        let max = self.target.options().workload.keys - 1;
+        let first = self.target.rngs().lease_ends.up_to(max) as u8;
         (first..=u8::MAX).find(|key| self.partition_of_key(*key) == partition).unwrap_or(first)
     }
 

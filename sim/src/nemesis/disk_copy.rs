@@ -8,8 +8,8 @@ impl Draw<'_> {
     /// Schedules the copy of a disk, if the options ask for it.
     pub(crate) fn schedule_disk_copy(&mut self) {
         if self.target.options().phases.restores_disk {
-            let most = self.target.options().phases.faults;
-            let pause = self.target.chances().operator.up_to(most);
+            let max = self.target.options().phases.faults;
+            let pause = self.target.rngs().operator.up_to(max);
             self.later(pause, FaultStep::CopyDisk);
         }
     }

@@ -3,26 +3,26 @@
 
 use driftless_core::Event;
 use driftless_core::engine::{frames, kind_of_frame};
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use crate::coverage::Situation;
 use crate::draw::stream;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Context;
-use crate::machines::chances::Indices as _;
 use crate::machines::links::Message;
-use crate::network::Links;
-use crate::queue::{MS, Time};
+use crate::machines::rngs::Indices as _;
 
 /// The most messages that are kept for each receiver. A new one replaces a random one, so a few
 /// are kept for very long.
-const MOST: u64 = 48;
+const MAX: u64 = 48;
 /// One of this number of messages is kept.
 const KEEPS: u64 = 6;
 
 /// Copies of old messages, by receiver.
 #[derive(Debug, Default)]
 pub(crate) struct Echoes {
-    kept: Vec<(Chance, Vec<Message>)>,
+    kept: Vec<(Rng, Vec<Message>)>,
     /// The links whose messages a scenario copies, and until when.
     copying: Vec<(Links, Time)>,
     copies: Vec<Message>,
@@ -75,12 +75,12 @@ impl Echoes {
         let root = Seed::from_number(context.options.seed);
         let all = &mut self.kept;
         for node in all.len()..context.machines.nodes.len() {
-            all.push((Chance::new(root, stream::ECHOES + node as u64), Vec::new()));
+            all.push((Rng::new(root, stream::ECHOES + node as u64), Vec::new()));
         }
-        let (chance, kept) = &mut all[to];
-        if chance.chance(1, KEEPS) {
-            if kept.len() as u64 == MOST {
-                kept.swap_remove(chance.up_to(MOST - 1) as usize);
+        let (rng, kept) = &mut all[to];
+        if rng.chance(1, KEEPS) {
+            if kept.len() as u64 == MAX {
+                kept.swap_remove(rng.up_to(MAX - 1) as usize);
             }
             kept.push(message.with_bytes(message.bytes.clone()));
         }
@@ -98,15 +98,15 @@ impl Echoes {
                 | Event::RingChanged { .. }
                 | Event::SnapshotInstalled { .. }
         );
-        let Some((chance, kept)) = self.kept.get_mut(node) else { return };
-        if !context.machines.faulty || !is_change || kept.is_empty() || !chance.chance(1, 2) {
+        let Some((rng, kept)) = self.kept.get_mut(node) else { return };
+        if !context.machines.faulty || !is_change || kept.is_empty() || !rng.chance(1, 2) {
             return;
         }
         let mut due = Vec::new();
-        for _ in 0..chance.between(1, 8) {
-            let message = &kept[chance.index(kept.len())];
-            let longest = [MS / 10, 5 * MS, 100 * MS][chance.up_to(2) as usize];
-            due.push((chance.between(1, longest), message.with_bytes(message.bytes.clone())));
+        for _ in 0..rng.between(1, 8) {
+            let message = &kept[rng.index(kept.len())];
+            let longest = [MS / 10, 5 * MS, 100 * MS][rng.up_to(2) as usize];
+            due.push((rng.between(1, longest), message.with_bytes(message.bytes.clone())));
         }
         context.counts.coverage.reach(Situation::MessagesEchoed);
         for (delay, message) in due {

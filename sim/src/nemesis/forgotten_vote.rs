@@ -2,12 +2,12 @@
 
 use driftless_core::{NodeId, PartitionId};
 
-use crate::machines::chances::Indices as _;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
+use crate::machines::rngs::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::steps::FaultStep;
-use crate::network::Links;
-use crate::queue::{MS, Time};
 
 /// How long clients are silent first: a candidate whose log is behind gets no votes.
 const LULL: Time = 500 * MS;
@@ -52,16 +52,16 @@ impl Draw<'_> {
         if replicas.len() < 5 || !self.target.may_damage() {
             return;
         }
-        let first = self.target.chances().triggers.index(others.len());
+        let first = self.target.rngs().triggers.index(others.len());
         others.rotate_left(first);
         let voter = others[0];
         let late = &others[1..lacks];
 
         let nodes = self.target.machines().nodes.len();
         let timeout = self.target.options().timing.election_timeout.0;
-        let voted = self.target.chances().triggers.between(5, 80) * MS;
-        let parted = voted + 2 * timeout + self.target.chances().triggers.up_to(timeout) + 200 * MS;
-        let asked = parted + timeout + self.target.chances().triggers.up_to(timeout);
+        let voted = self.target.rngs().triggers.between(5, 80) * MS;
+        let parted = voted + 2 * timeout + self.target.rngs().triggers.up_to(timeout) + 200 * MS;
+        let asked = parted + timeout + self.target.rngs().triggers.up_to(timeout);
         let end = asked + 2 * timeout;
         let mut cut = Links::of(candidate, nodes);
         let mut held = Links::NONE;
@@ -83,17 +83,17 @@ impl Draw<'_> {
         self.later(voted, FaultStep::ReplaceDisk { node: voter });
         // Otherwise the repaired voter would relay the candidate's messages to the others. The late
         // voters may also have missed everything that happens meanwhile.
-        let apart = if self.target.chances().triggers.chance(1, 2) { side } else { 1 << candidate };
+        let apart = if self.target.rngs().triggers.chance(1, 2) { side } else { 1 << candidate };
         for (side, from, until) in [(apart, voted, asked), (side, parted, end)] {
             let cut = Action::Links(Links::between(side, nodes), LinkFault::Cut, until - from);
             self.later(from, FaultStep::Emit(cut));
         }
-        if self.target.chances().triggers.chance(1, 2) {
+        if self.target.rngs().triggers.chance(1, 2) {
             self.hit_later(parted, leader, NodeFault::Crash(MS));
         }
         for _ in 0..4 {
-            let pause = parted + self.target.chances().triggers.up_to(end - parted);
-            let node = [leader, voter, candidate][self.target.chances().triggers.up_to(2) as usize];
+            let pause = parted + self.target.rngs().triggers.up_to(end - parted);
+            let node = [leader, voter, candidate][self.target.rngs().triggers.up_to(2) as usize];
             self.hit_later(pause, node, NodeFault::Visit);
         }
     }

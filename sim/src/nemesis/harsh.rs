@@ -2,12 +2,12 @@
 //! An outage lasts until the long timeouts of the core have ended.
 
 use crate::fault::Fault;
-use crate::machines::chances::Indices as _;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, NodeFault};
 use crate::nemesis::aim::Opening;
 use crate::nemesis::steps::FaultStep;
-use crate::queue::{MS, SECOND, Time};
 
 /// The faults that can be an outage.
 const OUTAGES: [Fault; 10] = [
@@ -36,14 +36,14 @@ impl Draw<'_> {
         use NodeFault::{Ambush, CopyDisk, Lost, Rush, Visit};
         if !self.target.options().faults.relentless
             || matches!(fault, Ambush(_) | CopyDisk | Lost | Rush | Visit)
-            || !self.target.chances().extras.chance(1, 3)
+            || !self.target.rngs().extras.chance(1, 3)
         {
             return;
         }
-        let within = [0, 5 * MS, 500 * MS][self.target.chances().extras.index(3)];
+        let within = [0, 5 * MS, 500 * MS][self.target.rngs().extras.index(3)];
         for other in (0..self.target.machines().nodes.len()).filter(|other| *other != node) {
-            if self.target.chances().extras.chance(2, 3) {
-                let pause = self.target.chances().extras.up_to(within);
+            if self.target.rngs().extras.chance(2, 3) {
+                let pause = self.target.rngs().extras.up_to(within);
                 self.later(pause, FaultStep::Aside(Action::Node(other, fault)));
             }
         }
@@ -52,10 +52,10 @@ impl Draw<'_> {
     /// Hits the node of a window, or its peer, with a planned fault. Or all nodes change engines.
     pub(super) fn strike_with_any_fault(&mut self, opening: Opening, span: Time) {
         self.target.context().counts.coverage.hits_mut(opening.window).faults += 1;
-        let chance = &mut self.target.chances().extras;
-        let node = if chance.chance(3, 4) { opening.node } else { opening.peer };
-        if chance.chance(1, 16) {
-            let engines = chance.between(1, 3) as u8;
+        let rng = &mut self.target.rngs().extras;
+        let node = if rng.chance(3, 4) { opening.node } else { opening.peer };
+        if rng.chance(1, 16) {
+            let engines = rng.between(1, 3) as u8;
             self.emit(Action::Engines(engines, span));
         } else if let Some(fault) = self.any_planned_fault() {
             self.inject(fault, node, span);
@@ -67,7 +67,7 @@ impl Draw<'_> {
         let options = self.target.options();
         if options.faults.outage > 0 {
             let latest = options.phases.faults.saturating_sub(options.faults.outage);
-            let pause = self.target.chances().triggers.up_to(latest);
+            let pause = self.target.rngs().triggers.up_to(latest);
             self.later(pause, FaultStep::Outage);
         }
     }
@@ -75,7 +75,7 @@ impl Draw<'_> {
     /// Other faults and most clients go on only in the first and last second of the outage.
     pub(super) fn begin_outage(&mut self) {
         let span = self.target.options().faults.outage;
-        let fault = OUTAGES[self.target.chances().plan.index(OUTAGES.len())];
+        let fault = OUTAGES[self.target.rngs().plan.index(OUTAGES.len())];
         let node = self.target.context().machines.any_node();
         self.inject(fault, node, span);
         self.later(SECOND, FaultStep::Aside(Action::Quiet(span.saturating_sub(2 * SECOND))));

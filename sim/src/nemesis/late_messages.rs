@@ -1,18 +1,18 @@
 //! The fault of late messages between eventual replicas. Some links keep back batches and receipts,
-//! and duplicate pieces. These arrive at the moment when they would do the most harm.
+//! and duplicate chunks. These arrive at the moment when they would do the most harm.
 
 use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::{Event, Outputs};
 
 use crate::fault::Fault;
+use crate::hardware::network::Links;
+use crate::hardware::queue::Time;
 use crate::machines::Context;
-use crate::machines::chances::Concern;
 use crate::machines::links::Message;
-use crate::network::Links;
-use crate::queue::Time;
+use crate::machines::rngs::Concern;
 
 /// The most messages that are kept. The oldest one is lost.
-const MOST: usize = 64;
+const MAX: usize = 64;
 
 /// The links with this fault, and their messages.
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ enum Late {
     /// It arrives behind a later one, or during a comparison.
     Batch,
     /// It arrives again during a later comparison with its sender.
-    Piece,
+    Chunk,
     /// It arrives after its receiver has written again.
     Receipt,
     /// Its sender has deleted a replica since. It also arrives when a new ring may need it.
@@ -38,7 +38,7 @@ impl LateMessages {
     /// Chooses the links, if this fault may happen.
     pub(crate) fn begin_late_messages(&mut self, context: &mut Context<'_>) {
         if context.options.may(Fault::LateMessages) {
-            self.links = Links(context.machines.chances.eventual.bits());
+            self.links = Links(context.machines.rngs.eventual.bits());
         }
     }
 
@@ -76,12 +76,12 @@ impl LateMessages {
                     (None, true)
                 }
                 "Receipt" if is_late => (Some(Late::Receipt), false),
-                "PieceOfRange" if is_late => (Some(Late::Piece), true),
-                "AskPiece" if context.machines.streams.of(link).chance(1, 4) => {
+                "ChunkOfRange" if is_late => (Some(Late::Chunk), true),
+                "AskChunk" if context.machines.streams.of(link).chance(1, 4) => {
                     self.deliver_late(
                         (from, thread),
                         1,
-                        |late, sender| late == Late::Batch || (late, sender) == (Late::Piece, to),
+                        |late, sender| late == Late::Batch || (late, sender) == (Late::Chunk, to),
                         context,
                     );
                     (None, true)
@@ -90,7 +90,7 @@ impl LateMessages {
             };
             let kept = &mut self.kept;
             kept.extend(late.map(|late| (late, message.with_bytes(frame.to_vec()))));
-            kept.drain(..kept.len().saturating_sub(MOST));
+            kept.drain(..kept.len().saturating_sub(MAX));
             rest.extend_from_slice(if goes_on { frame } else { &[] });
         }
         if rest.len() < message.bytes.len() {

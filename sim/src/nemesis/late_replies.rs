@@ -8,8 +8,8 @@ use driftless_core::{Event, PartitionId};
 
 use crate::fault::Fault;
 use crate::machines::Context;
-use crate::machines::chances::Concern;
 use crate::machines::links::Message;
+use crate::machines::rngs::Concern;
 use crate::trace::{Kind, Party, tell};
 
 /// How many messages are duplicated each time a node leaves a partition.

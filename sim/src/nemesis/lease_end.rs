@@ -5,13 +5,13 @@ use driftless_core::{Event, PartitionId, Role};
 
 use crate::coverage::Situation;
 use crate::fault::Fault;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Context;
-use crate::machines::chances::Concern;
+use crate::machines::rngs::Concern;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::steps::FaultStep;
 use crate::nemesis::{Draw, Nemesis};
-use crate::network::Links;
-use crate::queue::{MS, Time};
 
 impl Draw<'_> {
     /// Cuts off a leader, which does not notice.
@@ -28,7 +28,7 @@ impl Draw<'_> {
         }
         self.emit(Action::Heal);
         let key = self.contended_key(partition);
-        match self.target.chances().lease_ends.up_to(3) {
+        match self.target.rngs().lease_ends.up_to(3) {
             0 => self.hold_acknowledgements(leader, key),
             1 => {
                 self.target.nemesis().next_leader_retires = true;
@@ -82,9 +82,9 @@ impl Draw<'_> {
 
     /// Gives one node the slowest possible clock, and all others the fastest.
     fn drift_apart(&mut self, slow: usize, span: Time) {
-        let most = self.target.options().clocks.fault_ppm as i64;
+        let max = self.target.options().clocks.fault_ppm as i64;
         for node in 0..self.target.machines().nodes.len() {
-            self.hit(node, NodeFault::Drift(if node == slow { -most } else { most }, span));
+            self.hit(node, NodeFault::Drift(if node == slow { -max } else { max }, span));
         }
     }
 
@@ -122,7 +122,7 @@ impl Draw<'_> {
             return;
         }
         for _ in 0..2 {
-            let other = 1 + self.target.chances().lease_ends.up_to(nodes as u64 - 2) as usize;
+            let other = 1 + self.target.rngs().lease_ends.up_to(nodes as u64 - 2) as usize;
             self.schedule_contention((leader + other) % nodes, key, true, (1, from, until));
         }
     }

@@ -30,8 +30,10 @@ use std::collections::BTreeMap;
 use driftless_core::engine::kind_of_frame;
 
 use crate::fault::Fault;
-use crate::machines::chances::{Actor, Chances};
+use crate::hardware::network::Links;
+use crate::hardware::queue::Time;
 use crate::machines::event::SimEvent;
+use crate::machines::rngs::{Actor, Rngs};
 use crate::machines::{Context, Machines};
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::aim::Aim;
@@ -40,9 +42,7 @@ use crate::nemesis::late_messages::LateMessages;
 use crate::nemesis::late_replies::LateReplies;
 use crate::nemesis::pressure::Limit;
 use crate::nemesis::steps::FaultStep;
-use crate::network::Links;
 use crate::options::Options;
-use crate::queue::Time;
 use crate::trace::{Kind, Party};
 
 /// What the nemesis needs of the world. An action takes effect at once, so the next draw sees it.
@@ -66,8 +66,8 @@ pub(crate) trait Target {
         self.parts().1
     }
 
-    fn chances(&mut self) -> &mut Chances {
-        &mut self.context().machines.chances
+    fn rngs(&mut self) -> &mut Rngs {
+        &mut self.context().machines.rngs
     }
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct Nemesis {
     next_leader_retires: bool,
     /// The limit of memory that a scenario has set.
     limit: Option<Limit>,
-    /// The room on all disks, if a scenario or a final check has set it.
+    /// The headroom on all disks, if a scenario or a final check has set it.
     pub(crate) disk: Option<u64>,
     /// The same for single nodes.
     pub(crate) own_disks: BTreeMap<usize, u64>,
@@ -255,8 +255,8 @@ impl Draw<'_> {
 #[cfg(test)]
 mod tests {
     use crate::fault::Fault;
+    use crate::hardware::queue::SECOND;
     use crate::options::Options;
-    use crate::queue::SECOND;
     use crate::run::run;
 
     #[test]

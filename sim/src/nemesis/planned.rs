@@ -3,15 +3,15 @@
 
 use driftless_core::PartitionId;
 
-use crate::disk::Damage;
 use crate::fault::Fault;
+use crate::hardware::disk::Damage;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Context;
 use crate::machines::event::SimEvent;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::steps::FaultStep;
-use crate::network::Links;
-use crate::queue::{MS, Time};
 
 impl Draw<'_> {
     /// Injects the next planned fault, and schedules the one after it.
@@ -29,7 +29,7 @@ impl Draw<'_> {
         if gap == 0 {
             return;
         }
-        let pause = 1 + self.target.chances().plan.up_to(2 * gap);
+        let pause = 1 + self.target.rngs().plan.up_to(2 * gap);
         let Some(fault) = self.any_planned_fault() else { return };
         self.target.context().machines.queue.push(now + pause, SimEvent::Fault);
         let node = self.target.context().machines.any_node();
@@ -42,7 +42,7 @@ impl Draw<'_> {
         let weights = self.target.options().faults.weights;
         let planned = || Fault::ALL.into_iter().filter(|fault| !fault.is_triggered());
         let total: u64 = planned().map(|fault| u64::from(weights[fault as usize])).sum();
-        let mut dice = self.target.chances().plan.up_to(total.checked_sub(1)?);
+        let mut dice = self.target.rngs().plan.up_to(total.checked_sub(1)?);
         planned().find(|&fault| {
             let weight = u64::from(weights[fault as usize]);
             let hit = dice < weight;
@@ -125,11 +125,10 @@ impl Draw<'_> {
         if nodes == 1 {
             return;
         }
-        let other =
-            (node + 1 + self.target.chances().plan.up_to(nodes as u64 - 2) as usize) % nodes;
+        let other = (node + 1 + self.target.rngs().plan.up_to(nodes as u64 - 2) as usize) % nodes;
         let one = Links::one(node, other);
         let all = Links::of(node, nodes);
-        let is_wide = self.target.chances().plan.chance(1, 2);
+        let is_wide = self.target.rngs().plan.chance(1, 2);
         let (links, fault) = match fault {
             Fault::PartitionHalves => {
                 let mut side = 0_u8;
@@ -139,7 +138,7 @@ impl Draw<'_> {
                 (Links::between(side, nodes), LinkFault::Cut)
             }
             Fault::PartitionRandom => {
-                (Links::between(self.target.chances().plan.bits() as u8, nodes), LinkFault::Cut)
+                (Links::between(self.target.rngs().plan.bits() as u8, nodes), LinkFault::Cut)
             }
             Fault::Isolate => (all, LinkFault::Cut),
             Fault::IsolateLeader => {
@@ -159,7 +158,7 @@ impl Draw<'_> {
             Fault::DatagramLoss => (one, LinkFault::LoseDatagrams),
             Fault::ForeignCluster => return self.hit(node, NodeFault::ForeignDatagram),
             _ => {
-                let after = self.target.chances().plan.up_to(20);
+                let after = self.target.rngs().plan.up_to(20);
                 return self.target.nemesis().lose_kind_of_message(after, span);
             }
         };
@@ -169,9 +168,9 @@ impl Draw<'_> {
     /// Clogs random links one by one, and releases them in another order.
     fn swizzle(&mut self, span: Time) {
         for (from, to) in Links::all(self.target.machines().nodes.len()).iter() {
-            if self.target.chances().plan.chance(1, 2) {
-                let begin = self.target.chances().plan.up_to(span / 2);
-                let held = self.target.chances().plan.up_to(span);
+            if self.target.rngs().plan.chance(1, 2) {
+                let begin = self.target.rngs().plan.up_to(span / 2);
+                let held = self.target.rngs().plan.up_to(span);
                 self.hold_later(begin, Links::one(from, to), held);
             }
         }
@@ -180,7 +179,7 @@ impl Draw<'_> {
     /// Cuts a node off, with at most one companion.
     pub(super) fn isolate(&mut self, node: usize, span: Time) {
         let mut side = 1_u8 << node;
-        if self.target.chances().plan.chance(1, 2) {
+        if self.target.rngs().plan.chance(1, 2) {
             side |= 1 << self.target.context().machines.any_node();
         }
         self.emit(Action::Links(
@@ -207,11 +206,11 @@ impl Draw<'_> {
             Fault::Rot => Damage::Rot,
             Fault::LostWrite => Damage::LostWrite,
             Fault::Misdirected => Damage::Misdirected,
-            Fault::Unreadable if self.target.chances().plan.chance(1, 2) => Damage::Unreadable,
+            Fault::Unreadable if self.target.rngs().plan.chance(1, 2) => Damage::Unreadable,
             Fault::Unreadable => Damage::UnreadablePart,
             Fault::OldCopy => Damage::OldCopy,
             _ if self.target.options().faults.relentless
-                && self.target.chances().plan.chance(2, 3) =>
+                && self.target.rngs().plan.chance(2, 3) =>
             {
                 return self.hit(node, NodeFault::LateVolume(span));
             }
@@ -232,8 +231,8 @@ impl Draw<'_> {
     fn inject_clock_fault(&mut self, fault: Fault, node: usize, span: Time) {
         let Context { options, machines, .. } = self.target.context();
         let settings = &options.clocks;
-        let chance = &mut machines.chances.plan;
-        let mut within = |most: u64| chance.up_to(most * 2) as i64 - most as i64;
+        let rng = &mut machines.rngs.plan;
+        let mut within = |max: u64| rng.up_to(max * 2) as i64 - max as i64;
         let step = within(settings.step_ms).abs();
         let off = within(settings.offset_ms);
         let ppm = within(settings.fault_ppm);
@@ -257,16 +256,16 @@ impl Draw<'_> {
             Fault::PowerCut => self.hit(node, NodeFault::PowerCut(span)),
             Fault::PowerCutAll
                 if self.target.options().may_lose_writes()
-                    && self.target.chances().plan.chance(2, 3) =>
+                    && self.target.rngs().plan.chance(2, 3) =>
             {
                 self.overrule(leader, span);
             }
             Fault::PowerCutAll => {
                 // Where writes may be lost, some nodes should keep theirs.
-                let all = self.target.chances().plan.chance(1, 2)
+                let all = self.target.rngs().plan.chance(1, 2)
                     && !self.target.options().may_lose_writes();
                 for node in 0..self.target.machines().nodes.len() {
-                    if all || self.target.chances().plan.chance(1, 2) {
+                    if all || self.target.rngs().plan.chance(1, 2) {
                         let span = self.any_span().min(500 * MS);
                         self.hit(node, NodeFault::PowerCut(span));
                     }
@@ -274,13 +273,13 @@ impl Draw<'_> {
             }
             Fault::Pause => self.hit(node, NodeFault::Pause(span)),
             Fault::PauseLeader => self.hit(leader, NodeFault::Pause(span)),
-            Fault::StaleLeader if self.target.chances().plan.chance(1, 2) => {
+            Fault::StaleLeader if self.target.rngs().plan.chance(1, 2) => {
                 self.forget_leader(leader);
             }
             Fault::StaleLeader => self.make_stale(leader, span),
-            Fault::StaleAnswers => self.hold_answers(leader, span),
+            Fault::StaleAnswers => self.hold_replies(leader, span),
             Fault::SlowCpu => {
-                let turn = self.target.chances().plan.between(1, 20) * MS;
+                let turn = self.target.rngs().plan.between(1, 20) * MS;
                 self.hit(node, NodeFault::SlowCpu(turn, span));
             }
             Fault::RestartLoop => self.restart_loop(node),
@@ -300,10 +299,10 @@ impl Draw<'_> {
     /// Kills a process soon after each start, several times.
     fn restart_loop(&mut self, node: usize) {
         let mut pause = 1;
-        for _ in 0..=self.target.chances().plan.up_to(5) {
-            let down = self.target.chances().plan.between(1, 60) * MS;
+        for _ in 0..=self.target.rngs().plan.up_to(5) {
+            let down = self.target.rngs().plan.between(1, 60) * MS;
             self.hit_later(pause, node, NodeFault::Crash(down));
-            pause += down + self.target.chances().plan.between(1, 500) * MS;
+            pause += down + self.target.rngs().plan.between(1, 500) * MS;
         }
     }
 
@@ -315,7 +314,7 @@ impl Draw<'_> {
         let links = Links::of(leader, self.target.machines().nodes.len());
         self.emit(Action::Links(links, LinkFault::Cut, still + replaced));
         for _ in 0..3 {
-            let pause = replaced + self.target.chances().plan.up_to(span);
+            let pause = replaced + self.target.rngs().plan.up_to(span);
             self.hit_later(pause, leader, NodeFault::Visit);
         }
     }
@@ -333,7 +332,7 @@ impl Draw<'_> {
         }
         for _ in 0..4 {
             for node in [leader, self.target.context().machines.any_node()] {
-                let pause = settled + timeout / 4 + self.target.chances().plan.up_to(timeout / 2);
+                let pause = settled + timeout / 4 + self.target.rngs().plan.up_to(timeout / 2);
                 self.hit_later(pause, node, NodeFault::Visit);
             }
         }
@@ -341,18 +340,18 @@ impl Draw<'_> {
 
     /// Cuts off a leader with one companion: too few to commit new writes. The others elect a
     /// leader, which truncates the logs of the two once it reaches them, and is then killed. At
-    /// last the companion's old answers reach the old leader, in a third term, which may be its
+    /// last the companion's old replies reach the old leader, in a third term, which may be its
     /// own. These steps rarely coincide by chance.
-    fn hold_answers(&mut self, leader: usize, span: Time) {
+    fn hold_replies(&mut self, leader: usize, span: Time) {
         let nodes = self.target.machines().nodes.len();
         if nodes < 4 {
             return;
         }
         let timeout = self.target.options().timing.election_timeout.0;
-        let other = 1 + self.target.chances().plan.up_to(nodes as u64 - 2) as usize;
+        let other = 1 + self.target.rngs().plan.up_to(nodes as u64 - 2) as usize;
         let companion = (leader + other) % nodes;
-        let replaced = 2 * timeout + self.target.chances().plan.up_to(timeout);
-        let killed = replaced + self.target.chances().plan.up_to(timeout);
+        let replaced = 2 * timeout + self.target.rngs().plan.up_to(timeout);
+        let killed = replaced + self.target.rngs().plan.up_to(timeout);
         let apart = Links::between(1 << leader | 1 << companion, nodes);
         let whole = killed + 2 * timeout + span;
         self.emit(Action::Heal);
@@ -360,7 +359,7 @@ impl Draw<'_> {
         self.emit(Action::Links(Links::one(companion, leader), LinkFault::Hold, whole));
         self.emit(Action::Links(apart, LinkFault::Cut, replaced));
         for _ in 0..self.target.client_count() {
-            let pause = 1 + self.target.chances().plan.up_to(timeout / 2);
+            let pause = 1 + self.target.rngs().plan.up_to(timeout / 2);
             self.hit_later(pause, leader, NodeFault::Visit);
         }
         self.later(killed, FaultStep::CrashOther { except: leader });
@@ -369,7 +368,7 @@ impl Draw<'_> {
     pub(super) fn any_partition(&mut self) -> PartitionId {
         let first = self.target.machines().partitioning().first();
         let end = self.target.machines().partitioning().end();
-        PartitionId(self.target.chances().plan.between(first.0.into(), u64::from(end.0 - 1)) as u32)
+        PartitionId(self.target.rngs().plan.between(first.0.into(), u64::from(end.0 - 1)) as u32)
     }
 
     pub(super) fn any_leader(&mut self) -> Option<usize> {
@@ -379,8 +378,8 @@ impl Draw<'_> {
 
     /// A random duration. Short ones are as likely as long ones.
     pub(super) fn any_span(&mut self) -> Time {
-        let halvings = self.target.chances().plan.up_to(5);
-        let most = self.target.options().faults.longest >> halvings;
-        MS + self.target.chances().plan.up_to(most)
+        let halvings = self.target.rngs().plan.up_to(5);
+        let max = self.target.options().faults.longest >> halvings;
+        MS + self.target.rngs().plan.up_to(max)
     }
 }

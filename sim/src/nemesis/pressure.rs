@@ -1,15 +1,15 @@
 //! Nodes that run short of memory or disk while faults go on.
 
 use driftless_core::Engine;
+use driftless_core::headroom::{Capacity, Policy, Usage};
 use driftless_core::ids::KEYSPACES;
-use driftless_core::rng::{Chance, Seed};
-use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::store::Store;
 use driftless_core::{Keyspace, Role};
 
 use crate::check::as_modelled::LockSet;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
+use crate::machines::rngs::Indices as _;
 use crate::machines::{Context, Machines};
 use crate::nemesis::Nemesis;
 use crate::options::Options;
@@ -68,18 +68,17 @@ impl Nemesis {
             return Some(ample);
         };
         let period = (machines.now / pressure.period) << 8 | node as u64;
-        let chance = &mut Chance::new(Seed::from_number(options.seed), stream::LIMITS + period);
-        let mut pick = |from: &[u64]| from[chance.index(from.len())];
+        let rng = &mut Rng::new(Seed::from_number(options.seed), stream::LIMITS + period);
+        let mut pick = |from: &[u64]| from[rng.index(from.len())];
         let memory = pick(&MEMORY);
         let disk = pick(&DISK);
         // A refusal holds up the clients of all nodes, and an eviction holds up none.
         let rarely = if policy == Policy::NoEviction { 2 * machines.nodes.len() as u64 } else { 2 };
-        let memory = if chance.chance(1, rarely) { memory } else { ample.memory };
-        let disk =
-            if chance.chance(1, 4 * machines.nodes.len() as u64) { disk } else { ample.disk };
+        let memory = if rng.chance(1, rarely) { memory } else { ample.memory };
+        let disk = if rng.chance(1, 4 * machines.nodes.len() as u64) { disk } else { ample.disk };
         // A node that is full all along evicts its keys before a transaction can lock them.
         let is_squeezed = policy != Policy::NoEviction
-            && chance.chance(2, 3)
+            && rng.chance(2, 3)
             && leads_locked_victim(node, policy, machines);
         Some(Capacity { memory: if is_squeezed { 1 } else { memory }, disk, ..ample })
     }

@@ -1,10 +1,10 @@
 //! Refused connections. They tell of a crash, or they lie: a firewall refuses for a node that runs.
 
+use crate::hardware::queue::MS;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
-use crate::nemesis::offline::chance_now;
+use crate::nemesis::offline::rng_now;
 use crate::nemesis::steps::FaultStep;
-use crate::queue::MS;
 
 impl Draw<'_> {
     /// Lets some nodes learn of a fault by a refusal, at about the same time.
@@ -16,16 +16,16 @@ impl Draw<'_> {
             Action::Links(links, LinkFault::Cut, span) => (links, span, 1),
             _ => return,
         };
-        let chance = &mut chance_now(&self.target.context());
+        let rng = &mut rng_now(&self.target.context());
         // The first number decides on a power cut.
-        chance.bits();
-        if !chance.chance(in_four, 4) {
+        rng.bits();
+        if !rng.chance(in_four, 4) {
             return;
         }
-        let spread = [MS / 2, 40 * MS][chance.up_to(1) as usize].min(span / 2);
+        let spread = [MS / 2, 40 * MS][rng.up_to(1) as usize].min(span / 2);
         for (silent, other) in links.iter() {
-            if chance.chance(7, 8) {
-                self.later(chance.up_to(spread), FaultStep::Aside(Action::Refuse(other, silent)));
+            if rng.chance(7, 8) {
+                self.later(rng.up_to(spread), FaultStep::Aside(Action::Refuse(other, silent)));
             }
         }
     }

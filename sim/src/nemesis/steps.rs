@@ -2,15 +2,15 @@
 
 use driftless_core::{Event, PartitionId};
 
-use crate::disk::Damage;
+use crate::coverage::window::Blow;
 use crate::fault::Fault;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Context;
-use crate::machines::chances::Concern;
+use crate::machines::rngs::Concern;
 use crate::nemesis::action::{Action, NodeFault};
 use crate::nemesis::aim::Opening;
 use crate::nemesis::{Draw, Nemesis};
-use crate::queue::{MS, Time};
-use crate::window::Blow;
 
 /// A step of a fault, scheduled for some moment. It makes its remaining choices then.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub(crate) enum FaultStep {
     /// A fault begins that outlasts all others.
     Outage,
     /// Messages of one kind are lost, for at least this long.
-    Lose { kind: &'static str, least: Time },
+    Lose { kind: &'static str, min: Time },
     /// The current leader is killed, unless it is this node.
     CrashOther { except: usize },
     /// A leader is hidden from the others for a moment. The next candidate gets one vote, which is
@@ -78,7 +78,7 @@ impl Nemesis {
         let may = self.draws && context.options.faults.weights.iter().any(|weight| *weight > 0);
         if may && context.machines.streams.of(Concern::Triggers(node)).chance(1, 2) {
             context.counts.faults += 1;
-            let step = FaultStep::Lose { kind: "RingChanges", least: longest };
+            let step = FaultStep::Lose { kind: "RingChanges", min: longest };
             self.trigger(Fault::BreakMove, 1, step, context);
         }
     }
@@ -94,7 +94,7 @@ impl Draw<'_> {
             FaultStep::Strike(opening, blow) => self.strike(opening, blow, span),
             FaultStep::AnyFault(opening) => self.strike_with_any_fault(opening, span),
             FaultStep::Outage => self.begin_outage(),
-            FaultStep::Lose { kind, least } => self.emit(Action::Lose(kind.into(), least + span)),
+            FaultStep::Lose { kind, min } => self.emit(Action::Lose(kind.into(), min + span)),
             FaultStep::CrashOther { except } => {
                 if let Some(leader) = self.any_leader().filter(|&leader| leader != except) {
                     self.hit(leader, NodeFault::Crash(span));

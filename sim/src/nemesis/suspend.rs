@@ -1,10 +1,10 @@
 //! Suspended machines: their processes are paused and unreachable, and both of their clocks go on.
 
 use crate::coverage::Situation;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::nemesis::Draw;
 use crate::nemesis::action::NodeFault;
-use crate::network::Links;
-use crate::queue::{MS, Time};
 
 impl Draw<'_> {
     /// Suspends the machine of a leader until it has been replaced. Clients on the machine ask it

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use driftless_recording::{Difference, EXTENSION, Played, Player, ReadError};
 
-use crate::queue::{MS, Time};
+use crate::hardware::queue::{MS, Time};
 use crate::trace::{Kind, Party, Process, Trace};
 use tracer::Tracer;
 

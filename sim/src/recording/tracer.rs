@@ -11,7 +11,7 @@ use driftless_core::resp::Args;
 use driftless_core::{Buffers, ClientId, NodeId, Outputs};
 use driftless_recording::{Entry, Input, MembershipInput, Played, Player, Produced, commands};
 
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, Record, Trace, show_bytes, show_words};
 
 /// The wall clocks of nodes may differ by this much. A message may then seem to arrive before it
@@ -20,7 +20,7 @@ const SKEW: Time = 50 * MS;
 /// Commands that may hold a password, and how many of their words are shown.
 const SECRET: [(&str, usize); 4] = [("auth", 1), ("hello", 2), ("acl", 2), ("config", 3)];
 /// The most lines about the inputs of a turn that differs, and about its outputs.
-const MOST_LINES: usize = 20;
+const MAX_LINES: usize = 20;
 
 pub(super) struct Tracer<'t> {
     pub(super) trace: &'t mut Trace,
@@ -34,7 +34,7 @@ pub(super) struct Tracer<'t> {
 
 struct Client {
     number: u32,
-    /// When it sent its first command after its last answer.
+    /// When it sent its first command after its last reply.
     since: Option<Time>,
 }
 
@@ -129,7 +129,7 @@ impl<'t> Tracer<'t> {
         for (client, _) in filled(&out.replies) {
             let bytes = &out.replies.whole(client);
             let client = self.client(file, ClientId(client));
-            let kind = Kind::Answer { since: client.since.take().unwrap_or(at) };
+            let kind = Kind::Reply { since: client.since.take().unwrap_or(at) };
             let party = Party::Client(client.number);
             let text = show_bytes(bytes);
             self.trace.tell_of(at, party, kind, Party::Node(node), format_args!("gets {text}"));
@@ -276,6 +276,6 @@ pub(super) fn details(played: &Played<'_>) -> Vec<String> {
 }
 
 fn listed(word: &str, lines: &[String]) -> Vec<String> {
-    let more = lines.len().checked_sub(MOST_LINES + 1).map(|more| format!("({} more)", more + 1));
-    lines.iter().take(MOST_LINES).chain(&more).map(|line| format!("{word} {line}")).collect()
+    let more = lines.len().checked_sub(MAX_LINES + 1).map(|more| format!("({} more)", more + 1));
+    lines.iter().take(MAX_LINES).chain(&more).map(|line| format!("{word} {line}")).collect()
 }

@@ -4,7 +4,7 @@
 use super::{Error, parse, play};
 use crate::check::names::ASSERTION;
 use crate::connections::commands::Generated;
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 use crate::run::{self, Finding};
 use crate::world::{Action, World};
 

@@ -3,9 +3,9 @@
 
 use super::parse::{Parsed, Parser, drift, span, step};
 use super::syntax::{Action, Arrow, Side};
-use crate::disk::Damage;
-use crate::options::MOST_ENGINES;
-use crate::queue::Time;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::Time;
+use crate::options::MAX_ENGINES;
 use crate::settings::Value as _;
 use crate::world::{self, LinkFault, NodeFault};
 
@@ -25,7 +25,7 @@ impl Parser<'_> {
             "lose" => return Ok(Action::Apply(world::Action::Lose(self.word()?, lasts))),
             "copy" => return Ok(Action::CopyMessages(self.arrows()?, lasts)),
             "engines" => {
-                let engines = u8::read(&self.word()?)?.clamp(1, MOST_ENGINES as u8);
+                let engines = u8::read(&self.word()?)?.clamp(1, MAX_ENGINES as u8);
                 return Ok(Action::Apply(world::Action::Engines(engines, lasts)));
             }
             "quiet" => return Ok(Action::Apply(world::Action::Quiet(lasts))),

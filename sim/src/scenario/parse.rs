@@ -1,7 +1,7 @@
 //! Parses the text of a scenario. An error names its line.
 
 use driftless_core::Liveness;
-use driftless_core::room::Policy;
+use driftless_core::headroom::Policy;
 use driftless_core::time::Span;
 
 use super::dialog::step;
@@ -9,15 +9,15 @@ use super::faults::damage;
 use super::state::State;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use super::{Error, settings};
-use crate::network::{Links, MOST_NODES, NetworkSettings};
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::network::{Links, MAX_NODES, NetworkSettings};
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::settings::Value as _;
 use crate::world::{self, Absence, NodeFault, Remedy, Stock, Stop, World};
 
 pub(super) type Parsed<T> = Result<T, String>;
 
 /// The longest wait for an expectation, unless the scenario sets another one.
-const PATIENCE: Time = 10 * SECOND;
+const TIMEOUT: Time = 10 * SECOND;
 
 /// Parses a whole scenario.
 pub(super) fn parse(text: &str) -> Result<Vec<Line>, Error> {
@@ -225,7 +225,7 @@ impl Parser<'_> {
         self.expect("times")?;
         self.expect("every")?;
         let every = span(&self.word()?)?;
-        let within = if self.optional("within") { span(&self.word()?)? } else { PATIENCE };
+        let within = if self.optional("within") { span(&self.word()?)? } else { TIMEOUT };
         self.end()?;
         Ok(Action::Repeat { client, count, every, within, words })
     }
@@ -347,11 +347,11 @@ impl Parser<'_> {
             }
             client if self.peek() == Some("says") => {
                 self.at += 1;
-                // With nothing after it, `exactly` is the expected answer itself.
+                // With nothing after it, `exactly` is the expected reply itself.
                 let text = self.until_within();
                 let exact = text.strip_prefix("exactly ");
-                let answer = exact.unwrap_or(&text).to_owned();
-                Expectation::Says { client: client.to_string(), answer, is_exact: exact.is_some() }
+                let reply = exact.unwrap_or(&text).to_owned();
+                Expectation::Says { client: client.to_string(), reply, is_exact: exact.is_some() }
             }
             client if self.peek() == Some("waits") => {
                 self.at += 1;
@@ -381,7 +381,7 @@ impl Parser<'_> {
                 Expectation::Sees { target, other, liveness: liveness(&self.word()?)? }
             }
         };
-        let within = if self.optional("within") { span(&self.word()?)? } else { PATIENCE };
+        let within = if self.optional("within") { span(&self.word()?)? } else { TIMEOUT };
         Ok(Action::Expect { what, within })
     }
 
@@ -411,7 +411,7 @@ impl Parser<'_> {
 
     pub(super) fn targets(&mut self) -> Parsed<Vec<Target>> {
         if self.optional("all") {
-            return Ok((0..MOST_NODES).map(Target::Node).collect());
+            return Ok((0..MAX_NODES).map(Target::Node).collect());
         }
         let mut targets = vec![self.target()?];
         while self.at < self.words.len() {
@@ -609,7 +609,7 @@ mod tests {
             parse("cluster nodes=5 patience=500ms\nclient c1 at n2: SET a |b|").expect("it parses");
         let Action::Cluster { options, .. } = &lines[0].action else { panic!() };
         assert_eq!((options.nodes, options.factor), (5, 3));
-        assert_eq!(options.timing.patience, Span::millis(500));
+        assert_eq!(options.timing.request_timeout, Span::millis(500));
         let Action::Ask { client, at, words } = &lines[1].action else { panic!() };
         assert_eq!((client.as_str(), at), ("c1", &Some(Target::Node(1))));
         assert_eq!(words, &["SET", "a", "|b|"]);

@@ -8,16 +8,16 @@ use super::Error;
 use super::dialog::Dialogs;
 use super::syntax::{Action, Arrow, Expectation, Line, Side, Target};
 use crate::check::Moment;
-use crate::disk::Damage;
-use crate::network::Links;
+use crate::hardware::disk::Damage;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::options::Options;
-use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, Trace};
 use crate::workload::padded;
 use crate::world::{self, Stock, World};
 
-/// The longest wait for the answer to a `client` line. After it the scenario goes on.
-const ANSWER_WAIT: Time = SECOND;
+/// The longest wait for the reply to a `client` line. After it the scenario goes on.
+const REPLY_WAIT: Time = SECOND;
 /// The longest time until each partition has a leader.
 const START: Time = 20 * SECOND;
 
@@ -86,8 +86,8 @@ fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<F
     Ok(None)
 }
 
-fn describe_answer(answer: Option<String>) -> String {
-    answer.map_or("the client has no answer".into(), |it| format!("the answer is `{it}`"))
+fn describe_reply(reply: Option<String>) -> String {
+    reply.map_or("the client has no answer".into(), |it| format!("the answer is `{it}`"))
 }
 
 fn unmet(line: &Line, what: &str) -> String {
@@ -283,13 +283,13 @@ impl Runner<'_> {
             self.note(&format!("n{} refuses the connection", node + 1));
             return Ok(());
         }
-        self.world.take_answer(client);
+        self.world.take_reply(client);
         let words: Vec<_> = words.iter().map(String::as_str).collect();
         self.world.send_line(client, name, &words);
         if waits {
-            let until = self.world.now() + ANSWER_WAIT;
+            let until = self.world.now() + REPLY_WAIT;
             self.world.run_while(until, |world| !world.waits(client));
-            self.world.show_no_answer(client);
+            self.world.show_no_reply(client);
         }
         Ok(())
     }
@@ -326,7 +326,7 @@ impl Runner<'_> {
         Ok(failed)
     }
 
-    /// Sends a command and waits for its answer. `pace`: the time until the next command, and the
+    /// Sends a command and waits for its reply. `pace`: the time until the next command, and the
     /// time within which this one has to succeed.
     fn one_of_many(
         &mut self,
@@ -336,14 +336,14 @@ impl Runner<'_> {
     ) -> Failed {
         let sent = self.world.now();
         let (every, within) = pace.unwrap_or((0, 10 * SECOND));
-        self.world.take_answer(client);
+        self.world.take_reply(client);
         self.world.send_words(client, &words.iter().map(String::as_str).collect::<Vec<_>>());
         if !self.world.run_while(sent + within, |world| !world.waits(client)) {
             return Some(format!("{} was not answered", words[0]));
         }
-        let answer = self.world.last_answer(client);
-        if pace.is_some() && answer.as_ref().is_none_or(|answer| answer.starts_with('-')) {
-            return Some(format!("the answer to {} is {answer:?}", words[0]));
+        let reply = self.world.last_reply(client);
+        if pace.is_some() && reply.as_ref().is_none_or(|reply| reply.starts_with('-')) {
+            return Some(format!("the answer to {} is {reply:?}", words[0]));
         }
         self.world.run_until(sent + every);
         None
@@ -414,19 +414,19 @@ impl Runner<'_> {
                 let leader = self.world.leader(partition).map(|node| node + 1);
                 (!there).then(|| format!("the leader is {leader:?}"))
             }
-            Expectation::Says { client, answer, is_exact } => {
+            Expectation::Says { client, reply, is_exact } => {
                 let client = self.world.named_client(client);
                 self.world.run_while(until, |world| !world.waits(client));
-                let got = self.world.last_answer(client);
+                let got = self.world.last_reply(client);
                 let fits = got.as_deref().is_some_and(|got| {
-                    if *is_exact { got == answer } else { got.starts_with(answer.as_str()) }
+                    if *is_exact { got == reply } else { got.starts_with(reply.as_str()) }
                 });
-                (!fits).then(|| describe_answer(got))
+                (!fits).then(|| describe_reply(got))
             }
             Expectation::Waits(client) => {
                 let client = self.world.named_client(client);
-                let got = self.world.last_answer(client);
-                (!self.world.waits(client)).then(|| describe_answer(got))
+                let got = self.world.last_reply(client);
+                (!self.world.waits(client)).then(|| describe_reply(got))
             }
             Expectation::Sees { target, other, liveness } => {
                 let target = self.node(target)?;

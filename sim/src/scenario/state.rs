@@ -2,8 +2,8 @@
 
 use super::parse::Parsed;
 use crate::coverage::Situation;
-use crate::rare::Rare;
-use crate::tally::Tally;
+use crate::coverage::rare::Rare;
+use crate::coverage::tally::Tally;
 use crate::world::World;
 
 #[derive(Clone, Copy, Debug)]

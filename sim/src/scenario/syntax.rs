@@ -4,9 +4,9 @@ use driftless_core::Liveness;
 
 use super::dialog::step::Step;
 use super::state::State;
-use crate::disk::Damage;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::Time;
 use crate::options::Options;
-use crate::queue::Time;
 use crate::world::{self, LinkFault, NodeFault, Stock, World};
 
 /// A line that does something.
@@ -82,7 +82,7 @@ pub(super) enum Action {
     Finish,
     /// The files of some nodes are exported, perhaps as of this long ago.
     Export(Vec<Target>, Option<Time>),
-    /// Sends a command and waits a while for the answer.
+    /// Sends a command and waits a while for the reply.
     Ask {
         client: String,
         at: Option<Target>,
@@ -161,9 +161,9 @@ pub(super) enum Expectation {
     Converged,
     /// A partition has a leader. It may have to be a certain node, or a different one.
     Leader { partition: u32, target: Option<(Target, bool)> },
-    /// The last answer to a client begins with this, or is exactly this.
-    Says { client: String, answer: String, is_exact: bool },
-    /// A client has no answer yet.
+    /// The last reply to a client begins with this, or is exactly this.
+    Says { client: String, reply: String, is_exact: bool },
+    /// A client has no reply yet.
     Waits(String),
     /// A node considers another one to be in this state.
     Sees { target: Target, other: Target, liveness: Liveness },

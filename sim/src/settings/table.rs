@@ -6,9 +6,9 @@ use driftless_core::time::Span;
 
 use super::Value;
 use crate::fault::Fault;
-use crate::network::MOST_NODES;
-use crate::options::{EventualWorkload, MOST_ENGINES, Options, Pressure};
-use crate::queue::{MS, SECOND};
+use crate::hardware::network::MAX_NODES;
+use crate::hardware::queue::{MS, SECOND};
+use crate::options::{EventualWorkload, MAX_ENGINES, Options, Pressure};
 
 /// The name of a setting, and how to read and change it.
 #[derive(Clone, Copy)]
@@ -30,19 +30,19 @@ pub(super) static TABLE: LazyLock<Vec<Row>> = LazyLock::new(|| {
 /// A row for a field of the options. `as Time` marks a duration in nanoseconds, and `>= 1` a number
 /// that cannot be 0. A field of an optional part names the setting that creates the part.
 macro_rules! row {
-    ($name:literal, $($field:ident).+ $(as $time:ident)? $(>= $least:literal)?) => {
+    ($name:literal, $($field:ident).+ $(as $time:ident)? $(>= $min:literal)?) => {
         Row {
             name: $name,
             is_of_workload: false,
             get: |options| Some(row!(@show options.$($field).+ $(, $time)?)),
             set: |options, word| {
-                options.$($field).+ = row!(@read $name, word $(, $time)? $(, $least)?);
+                options.$($field).+ = row!(@read $name, word $(, $time)? $(, $min)?);
                 Ok(())
             },
         }
     };
     ($name:literal, $first:literal, $($part:ident).+ => $field:ident
-        $(as $time:ident)? $(>= $least:literal)?) => {
+        $(as $time:ident)? $(>= $min:literal)?) => {
         Row {
             name: $name,
             is_of_workload: false,
@@ -50,7 +50,7 @@ macro_rules! row {
             set: |options, word| {
                 let missing = concat!("`", $first, "` must come before `", $name, "`");
                 options.$($part).+.as_mut().ok_or(missing)?.$field =
-                    row!(@read $name, word $(, $time)? $(, $least)?);
+                    row!(@read $name, word $(, $time)? $(, $min)?);
                 Ok(())
             },
         }
@@ -59,10 +59,10 @@ macro_rules! row {
     (@show $value:expr, Time) => { Span($value).show() };
     (@read $name:literal, $word:ident) => { Value::read($word)? };
     (@read $name:literal, $word:ident, Time) => { Span::read($word)?.0 };
-    (@read $name:literal, $word:ident, $least:literal) => {
+    (@read $name:literal, $word:ident, $min:literal) => {
         Some(Value::read($word)?)
-            .filter(|number| *number >= $least)
-            .ok_or(concat!("`", $name, "` is at least ", $least))?
+            .filter(|number| *number >= $min)
+            .ok_or(concat!("`", $name, "` is at least ", $min))?
     };
 }
 
@@ -91,7 +91,7 @@ const CLUSTER: &[Row] = &[
     special(
         "engines",
         |it| Some(it.engines.show()),
-        |it, word| count(word, MOST_ENGINES).map(|count| it.engines = count as u8),
+        |it, word| count(word, MAX_ENGINES).map(|count| it.engines = count as u8),
     ),
     row!("reads", reads),
     row!("fsync", fsync),
@@ -112,7 +112,7 @@ const RING: &[Row] = &[
     row!("eventual", eventual),
     row!("unequal", elastic.unequal),
     row!("ring_factor", elastic.factor),
-    row!("least_factor", elastic.least_factor >= 1),
+    row!("least_factor", elastic.min_factor >= 1),
     row!("grace_s", elastic.grace_s),
     row!("only_joins", elastic.only_joins),
     row!("operator_gap", elastic.gap as Time),
@@ -164,7 +164,7 @@ const TIMING: &[Row] = &[
     row!("drift_ppm", timing.drift_ppm),
     row!("resend_every", timing.resend_every),
     row!("slow_bytes", timing.slow_bytes),
-    row!("patience", timing.patience),
+    row!("patience", timing.request_timeout),
     row!("disk_stall", timing.disk_stall),
     row!("sync_every", timing.sync_every),
     row!("rebalance_after", timing.rebalance_after),
@@ -195,7 +195,7 @@ const SURROUNDINGS: &[Row] = &[
     row!("jitter", network.spread as Time),
     row!("quantum_bits", network.quantum_bits),
     row!("tail", network.tail),
-    row!("tail_most", network.tail_most as Time),
+    row!("tail_most", network.tail_max as Time),
     row!("loss", network.loss),
     row!("duplication", network.duplication),
     row!("reordering", network.reordering),
@@ -286,8 +286,8 @@ const WORKLOAD: &[Row] = &[
     row!("search", workload.search),
     row!("ordered_names", workload.ordered_names),
     row!("goes_on", workload.goes_on),
-    row!("lost_answers", workload.lost_answers),
-    row!("client_patience", workload.patience as Time),
+    row!("lost_answers", workload.lost_replies),
+    row!("client_patience", workload.timeout as Time),
     special("eventual_clients", |it| Some(it.workload.eventual?.clients.show()), set_eventual),
     row!("eventual_think", "eventual_clients", workload.eventual => think as Time),
     row!("eventual_keys", "eventual_clients", workload.eventual => keys >= 1),
@@ -299,17 +299,17 @@ const WORKLOAD: &[Row] = &[
     row!("changes_kind", "eventual_clients", workload.eventual => changes_kind),
 ];
 
-fn count(word: &str, most: usize) -> Result<usize, String> {
+fn count(word: &str, max: usize) -> Result<usize, String> {
     match usize::read(word)? {
         0 => Err("it must be at least 1".into()),
-        count if count > most => Err(format!("it must be at most {most}")),
+        count if count > max => Err(format!("it must be at most {max}")),
         count => Ok(count),
     }
 }
 
 fn set_nodes(options: &mut Options, word: &str) -> Result<(), String> {
-    let nodes = Some(usize::read(word)?).filter(|nodes| (1..=MOST_NODES).contains(nodes));
-    options.nodes = nodes.ok_or(format!("a cluster has 1 to {MOST_NODES} nodes"))?;
+    let nodes = Some(usize::read(word)?).filter(|nodes| (1..=MAX_NODES).contains(nodes));
+    options.nodes = nodes.ok_or(format!("a cluster has 1 to {MAX_NODES} nodes"))?;
     options.factor = options.nodes;
     options.elastic.joiners = 0;
     Ok(())

@@ -2,13 +2,13 @@
 
 use driftless_core::Keyspace;
 use driftless_core::config::{Fsync, Reads};
+use driftless_core::headroom::Policy;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::Ack;
-use driftless_core::room::Policy;
 use driftless_core::time::Span;
 
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 
 /// The type of a setting. `read` accepts all that `show` returns.
 pub(crate) trait Value: Sized {

@@ -4,9 +4,9 @@ use driftless_core::config::Reads;
 use driftless_core::time::Span;
 
 use crate::draw::CHECKPOINTS;
-use crate::network::Links;
+use crate::hardware::network::Links;
+use crate::hardware::queue::Time;
 use crate::options::Options;
-use crate::queue::Time;
 use crate::settings::{self, Setting, Value as _};
 use crate::world::Action;
 

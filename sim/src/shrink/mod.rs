@@ -10,9 +10,9 @@ mod passes;
 
 use std::collections::BTreeSet;
 
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::options::Options;
 use crate::planted;
-use crate::queue::{MS, SECOND, Time};
 use crate::run::Finding;
 use crate::scenario::{Attempt, attempt};
 use candidate::{Candidate, Faults, Step};

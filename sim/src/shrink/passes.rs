@@ -4,8 +4,8 @@
 use super::Shrinker;
 use super::candidate::{Candidate, Faults, Step};
 use crate::fault::Fault;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::options::Workload;
-use crate::queue::{MS, SECOND, Time};
 use crate::settings::{self, Setting};
 use crate::world::Action;
 
@@ -31,7 +31,7 @@ pub(super) const ALL: [fn(&mut Shrinker); 14] = [
 /// The first passes cut a list into no more parts than this.
 const FEW_PARTS: usize = 8;
 /// The most commands that a scenario states. If it needs more, it keeps its generated clients.
-const MOST_COMMANDS: usize = 16;
+const MAX_COMMANDS: usize = 16;
 /// The longest word of such a command.
 const LONGEST_WORD: usize = 60;
 /// Numbers up to this one count nodes, clients, partitions and the like.
@@ -57,10 +57,10 @@ fn remove_steps(shrinker: &mut Shrinker) {
     remove_parts_of_steps(shrinker, usize::MAX);
 }
 
-fn remove_parts_of_steps(shrinker: &mut Shrinker, most_parts: usize) {
+fn remove_parts_of_steps(shrinker: &mut Shrinker, max_parts: usize) {
     let best = &shrinker.best.candidate;
     let steps = best.steps.iter().filter(|(at, _)| *at < best.end).cloned().collect();
-    reduce(shrinker, steps, most_parts, |best, steps| best.with_steps(steps.to_vec()));
+    reduce(shrinker, steps, max_parts, |best, steps| best.with_steps(steps.to_vec()));
 }
 
 /// Removes the faults that no step states.
@@ -82,9 +82,9 @@ fn remove_settings(shrinker: &mut Shrinker) {
     remove_parts_of_settings(shrinker, usize::MAX);
 }
 
-fn remove_parts_of_settings(shrinker: &mut Shrinker, most_parts: usize) {
+fn remove_parts_of_settings(shrinker: &mut Shrinker, max_parts: usize) {
     let settings = settings::changed(&shrinker.best.candidate.options);
-    reduce(shrinker, settings, most_parts, Candidate::with_settings);
+    reduce(shrinker, settings, max_parts, Candidate::with_settings);
 }
 
 /// Removes nodes, clients, partitions and whatever else a small number counts.
@@ -121,7 +121,7 @@ fn state_commands(shrinker: &mut Shrinker) {
     if commands.is_empty() || !shrinker.tries(with(&candidate, &commands)) {
         return;
     }
-    if reduce(shrinker, commands, 3 * MOST_COMMANDS, with) > MOST_COMMANDS {
+    if reduce(shrinker, commands, 3 * MAX_COMMANDS, with) > MAX_COMMANDS {
         shrinker.best = before;
     } else {
         remove_steps(shrinker);
@@ -182,16 +182,16 @@ fn round_times(shrinker: &mut Shrinker) {
 }
 
 /// Delta debugging (Zeller and Hildebrandt, 2002): removes all items, then halves, quarters and so
-/// on, later ones first. It gives up once the items fall into more than `most_parts` parts. `with`
+/// on, later ones first. It gives up once the items fall into more than `max_parts` parts. `with`
 /// makes the candidate that has some of the items. Returns how many are left.
 fn reduce<T: Clone>(
     shrinker: &mut Shrinker,
     mut items: Vec<T>,
-    most_parts: usize,
+    max_parts: usize,
     with: impl Fn(&Candidate, &[T]) -> Candidate,
 ) -> usize {
     let mut part = items.len();
-    while part > 0 && items.len() / part <= most_parts {
+    while part > 0 && items.len() / part <= max_parts {
         let mut end = items.len();
         while end > 0 {
             let start = end.saturating_sub(part);

@@ -1,7 +1,7 @@
 //! The adversary draws the steps of a seed without looking at the world. A step that does not suit
 //! the state does nothing. So any part of a run is a run too, and a failure shrinks easily.
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use super::network::{self, Message, Network};
 use super::trace::note;
@@ -23,7 +23,7 @@ pub(super) trait World: Sized + 'static {
     const ACTIONS: &'static [Action<Self>];
 
     /// Draws the settings, and starts the nodes.
-    fn new(chance: &mut Chance) -> Result<Self, Finding>;
+    fn new(rng: &mut Rng) -> Result<Self, Finding>;
     fn network(&mut self) -> &mut Network;
     fn receive(&mut self, message: &Message) -> Verdict;
     /// Ends all faults, and demands progress.
@@ -67,8 +67,8 @@ pub(super) fn demand(holds: bool, promise: &str, what: impl FnOnce() -> String) 
 }
 
 /// One of some values, for a setting.
-pub(super) fn one_of<T: Copy>(chance: &mut Chance, values: &[T]) -> T {
-    values[chance.up_to(values.len() as u64 - 1) as usize]
+pub(super) fn one_of<T: Copy>(rng: &mut Rng, values: &[T]) -> T {
+    values[rng.up_to(values.len() as u64 - 1) as usize]
 }
 
 impl Pick {
@@ -94,17 +94,17 @@ impl Pick {
 }
 
 pub(super) fn draw<W: World>(seed: u64) -> Vec<Step> {
-    let chance = &mut Chance::new(Seed::from_number(seed), STEPS);
+    let rng = &mut Rng::new(Seed::from_number(seed), STEPS);
     let mut lots = Vec::new();
     for (place, action) in network::actions::<W>().iter().chain(W::ACTIONS).enumerate() {
-        let factor = one_of(chance, if action.is_optional { &[0, 0, 1, 4] } else { &[1, 2] });
+        let factor = one_of(rng, if action.is_optional { &[0, 0, 1, 4] } else { &[1, 2] });
         lots.extend((0..factor * action.weight).map(|_| place));
     }
     let step = |_| {
-        let bits = chance.bits();
+        let bits = rng.bits();
         let number = (bits >> 32) as u32;
         let pick = Pick { node: bits as u16, other: (bits >> 16) as u16, number };
-        Step { action: one_of(chance, &lots), pick }
+        Step { action: one_of(rng, &lots), pick }
     };
     (0..W::STEPS).map(step).collect()
 }
@@ -112,7 +112,7 @@ pub(super) fn draw<W: World>(seed: u64) -> Vec<Step> {
 /// An assertion of the core counts as a broken promise too.
 pub(super) fn play<W: World>(seed: u64, steps: &[Step]) -> Verdict {
     let run = || {
-        let mut world = W::new(&mut Chance::new(Seed::from_number(seed), SETTINGS))?;
+        let mut world = W::new(&mut Rng::new(Seed::from_number(seed), SETTINGS))?;
         let common = network::actions::<W>();
         let actions: Vec<_> = common.iter().chain(W::ACTIONS).collect();
         for step in steps {

@@ -6,13 +6,13 @@ use std::net::SocketAddr;
 use driftless_core::cluster::{
     Cluster, ClusterConfig, ClusterOutputs, ClusterTurn, GossipTiming, Member,
 };
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{ClusterId, Instant, Liveness, NodeId, Now, Span, WallTime};
 
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
 use super::network::{Message, Network};
 use super::trace::{note, quietly};
-use crate::queue::{MS, SECOND};
+use crate::hardware::queue::{MS, SECOND};
 use crate::run::Finding;
 
 /// How long views may stay wrong without faults. A node that doubts its health is nine times
@@ -30,14 +30,14 @@ pub(super) struct GossipWorld {
     network: Network,
     /// The link between the first two members never heals.
     has_broken_link: bool,
-    chance: Chance,
+    rng: Rng,
 }
 
 #[derive(Default)]
 struct Host {
     process: Option<Cluster>,
     /// The number of its starts, which it tells the others.
-    life: u8,
+    boot: u8,
     has_left: bool,
     last_turn: u64,
     wake_at: Option<u64>,
@@ -59,13 +59,13 @@ impl World for GossipWorld {
         maybe(1, Self::calm),
     ];
 
-    fn new(chance: &mut Chance) -> Result<Self, Finding> {
-        let members = one_of(chance, &[3, 3, 4, 6]);
+    fn new(rng: &mut Rng) -> Result<Self, Finding> {
+        let members = one_of(rng, &[3, 3, 4, 6]);
         let timing = GossipTiming {
-            indirect: one_of(chance, &[1, 3]),
-            retransmit_factor: one_of(chance, &[1, 3]),
-            digest_every: Span::millis(one_of(chance, &[2_000, 10_000])),
-            forget_after: Span::millis(one_of(chance, &[60_000, 3_600_000])),
+            indirect: one_of(rng, &[1, 3]),
+            retransmit_factor: one_of(rng, &[1, 3]),
+            digest_every: Span::millis(one_of(rng, &[2_000, 10_000])),
+            forget_after: Span::millis(one_of(rng, &[60_000, 3_600_000])),
             ..GossipTiming::default()
         };
         let config = ClusterConfig {
@@ -74,18 +74,18 @@ impl World for GossipWorld {
             address: address(0),
             fingerprint: 1,
             about: Vec::new(),
-            seeds: (0..one_of(chance, &[1, members])).map(address).collect(),
+            seeds: (0..one_of(rng, &[1, members])).map(address).collect(),
             incarnation: 0,
             timing,
         };
         note!("{members} members join through the first {}; a stranger calls", config.seeds.len());
         let mut world = Self {
             hosts: (0..=members).map(|_| Host::default()).collect(),
-            has_broken_link: config.seeds.len() > 1 && members == 3 && chance.chance(1, 2),
+            has_broken_link: config.seeds.len() > 1 && members == 3 && rng.chance(1, 2),
             config,
             now: 0,
             network: Network::new(members + 1, |bytes| format!("{} bytes", bytes.len())),
-            chance: Chance::new(Seed::from_number(chance.bits()), 0),
+            rng: Rng::new(Seed::from_number(rng.bits()), 0),
         };
         quietly(|| (0..=members).try_for_each(|at| world.restart(at)))?;
         Ok(world)
@@ -197,18 +197,18 @@ impl GossipWorld {
             return Ok(());
         }
         note!("n{} starts", at + 1);
-        let life = self.hosts[at].life + 1;
+        let boot = self.hosts[at].boot + 1;
         let config = ClusterConfig {
             cluster: ClusterId(if at == self.members() { 2 } else { 1 }),
             node: id(at),
             address: address(at),
-            about: vec![life],
+            about: vec![boot],
             // It comes from the wall clock, which may have gone back.
-            incarnation: one_of(&mut self.chance, &[1 + self.now / MS, 1 + self.now / MS, 1]),
+            incarnation: one_of(&mut self.rng, &[1 + self.now / MS, 1 + self.now / MS, 1]),
             ..self.config.clone()
         };
-        let process = Cluster::new(config, Seed::from_number(self.chance.bits()));
-        self.hosts[at] = Host { process: Some(process), life, ..Host::default() };
+        let process = Cluster::new(config, Seed::from_number(self.rng.bits()));
+        self.hosts[at] = Host { process: Some(process), boot, ..Host::default() };
         self.turn(at, |_| ())
     }
 
@@ -272,7 +272,7 @@ impl GossipWorld {
                 let told = host.told.get(&id(other)).copied();
                 let is_true = match (seen, &truth.process) {
                     (Some(it), Some(_)) => {
-                        it.liveness == Liveness::Alive && it.about == [truth.life]
+                        it.liveness == Liveness::Alive && it.about == [truth.boot]
                     }
                     (Some(it), None) => it.liveness >= Liveness::Dead,
                     (None, process) => process.is_none(),

@@ -6,7 +6,7 @@ use super::adversary::{Action, Pick, Verdict, World, always, maybe};
 use super::trace::note;
 
 /// A link that holds more messages loses the oldest.
-const MOST_ON_LINK: usize = 32;
+const MAX_ON_LINK: usize = 32;
 
 #[derive(Clone, Debug)]
 pub(super) struct Message {
@@ -53,7 +53,7 @@ impl Network {
 
     pub(super) fn send(&mut self, message: Message) {
         let link = &mut self.links[message.from * self.nodes + message.to];
-        if link.messages.len() == MOST_ON_LINK {
+        if link.messages.len() == MAX_ON_LINK {
             link.messages.pop_front();
         }
         link.messages.push_back(message);

@@ -5,14 +5,14 @@
 use driftless_core::config::EngineConfig;
 use driftless_core::engine::EventualState;
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::{ClusterId, Engine, NodeId, PartitionId, Span};
 
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
 use super::engines::{Engines, NODES, OfEngines, Reply, Value};
 use super::network::{Message, Network};
 use super::trace::{note, quietly};
-use crate::queue::{MS, SECOND};
+use crate::hardware::queue::{MS, SECOND};
 use crate::run::Finding;
 
 /// How long replicas without faults may differ.
@@ -66,14 +66,14 @@ impl World for RepairWorld {
         maybe(8, Self::remove),
     ];
 
-    fn new(chance: &mut Chance) -> Result<Self, Finding> {
+    fn new(rng: &mut Rng) -> Result<Self, Finding> {
         let mut config = EngineConfig::new(ClusterId(1), NodeId(1));
-        config.secret = chance.bits();
-        config.limits.chunk_bytes = one_of(chance, &[64, 64, 1 << 16]);
-        config.limits.snapshot_bytes = one_of(chance, &[64, 1 << 16]);
-        config.timing.scrub_every = Span::millis(one_of(chance, &[200, 2_000]));
+        config.secret = rng.bits();
+        config.limits.chunk_bytes = one_of(rng, &[64, 64, 1 << 16]);
+        config.limits.snapshot_bytes = one_of(rng, &[64, 1 << 16]);
+        config.timing.scrub_every = Span::millis(one_of(rng, &[200, 2_000]));
         let mut world = Self {
-            engines: Engines::found(config, KeyspaceSet(1), chance.bits())?,
+            engines: Engines::found(config, KeyspaceSet(1), rng.bits())?,
             items: Vec::new(),
             commands: Vec::new(),
             is_healed: false,

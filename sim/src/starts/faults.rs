@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::start::{Founding, RingFacts, Vetting, Wait};
 use driftless_core::{Instant, NodeId, Span};
 
 use super::host::{Files, Host};
 use super::plan::{Peers, address_of};
 use super::world::{Operator, STRANGERS, World, blame};
-use crate::calls::call;
 use crate::check::start;
+use crate::coverage::calls::call;
 use crate::draw::pick;
 use crate::run::Finding;
 
@@ -69,8 +69,8 @@ const MISHAPS: [Mishap; 6] = [
 
 #[derive(Debug)]
 pub(super) struct Nemesis {
-    chance: Chance,
-    mishaps: Chance,
+    rng: Rng,
+    mishaps: Rng,
     next_at: Instant,
     has_retired_seed: bool,
     has_healed: bool,
@@ -81,9 +81,9 @@ impl Nemesis {
         if let Some(called) = world.plan.called {
             add_strangers(called, world);
         }
-        let chance = Chance::new(seed, 2);
-        let mishaps = Chance::new(seed, 4);
-        Self { chance, mishaps, next_at: Instant(0), has_retired_seed: false, has_healed: false }
+        let rng = Rng::new(seed, 2);
+        let mishaps = Rng::new(seed, 4);
+        Self { rng, mishaps, next_at: Instant(0), has_retired_seed: false, has_healed: false }
     }
 
     /// Acts if that is due. Returns whether the run goes on.
@@ -94,7 +94,7 @@ impl Nemesis {
         }
         self.retire_seed(world);
         if world.now >= self.next_at {
-            self.next_at = world.now.plus(Span::millis(self.chance.up_to(5_000)));
+            self.next_at = world.now.plus(Span::millis(self.rng.up_to(5_000)));
             self.inject(world);
             if world.plan.is_varied && self.mishaps.chance(1, 2) {
                 self.inject_mishap(world)?;
@@ -110,9 +110,9 @@ impl Nemesis {
 
     fn inject(&mut self, world: &mut World) {
         let hosts: Vec<_> = self.hosts(world).collect();
-        let host = pick(&mut self.chance, &hosts);
-        let until = world.now.plus(Span::millis(self.chance.up_to(8_000)));
-        let fault = pick(&mut self.chance, &FAULTS);
+        let host = pick(&mut self.rng, &hosts);
+        let until = world.now.plus(Span::millis(self.rng.up_to(8_000)));
+        let fault = pick(&mut self.rng, &FAULTS);
         world.note(host, &format!("meets {fault:?}"));
         match fault {
             Fault::Crash => world.hosts[host].stop(until),
@@ -163,8 +163,8 @@ impl Nemesis {
             (Mishap::Newcomers, _) if is_member => {
                 for _ in 0..2 {
                     // The member that a new node has met first may have an older ring.
-                    let least = 1 + self.mishaps.up_to(last_node.into()) as u32;
-                    let number = host.vet(world.now, |it| call!(Vetting::reserve(it, least)));
+                    let min = 1 + self.mishaps.up_to(last_node.into()) as u32;
+                    let number = host.vet(world.now, |it| call!(Vetting::reserve(it, min)));
                     let given = &mut host.running().expect("it serves").numbers;
                     given.add(number, last_node, world.now).map_err(|it| blame(at, &it))?;
                 }

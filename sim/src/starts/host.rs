@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use driftless_core::start::{
-    Action, Answer, Claim, Directory, Facts, Given, Greeting, RingFacts, Search, StartConfig,
+    Action, Claim, Directory, Facts, Given, Greeting, Replies, RingFacts, Search, StartConfig,
     Statement, Vetting, Wait,
 };
 use driftless_core::{Instant, NodeId, Span};
 
-use crate::calls::call;
 use crate::check::start::{GivenNumbers, SurvivorCall, Witnessed};
+use crate::coverage::calls::call;
 
 /// The time between two calls of a node, as `--reconnect-ms`.
 pub(super) const CALL_EVERY: Span = Span::millis(250);
@@ -39,19 +39,19 @@ pub(super) struct Files {
     pub(super) lacks_file: bool,
 }
 
-/// The answers of a round so far.
+/// The replies of a round so far.
 #[derive(Debug, Default)]
 pub(super) struct Round {
-    pub(super) answers: Vec<Answer>,
+    pub(super) replies: Vec<Replies>,
     /// The number of its questions. `None`: the next round has not begun.
     pub(super) asked: Option<usize>,
 }
 
 impl Round {
-    /// Ends the round, if all its answers are there.
-    pub(super) fn finish(&mut self) -> Option<Vec<Answer>> {
-        self.asked.take_if(|asked| *asked == self.answers.len())?;
-        Some(std::mem::take(&mut self.answers))
+    /// Ends the round, if all its replies are there.
+    pub(super) fn finish(&mut self) -> Option<Vec<Replies>> {
+        self.asked.take_if(|asked| *asked == self.replies.len())?;
+        Some(std::mem::take(&mut self.replies))
     }
 }
 
@@ -92,8 +92,8 @@ pub(super) struct Host {
     pub(super) config: StartConfig,
     pub(super) files: Option<Files>,
     pub(super) process: Process,
-    /// Rises with each change of the process, so that no answer reaches a later one.
-    pub(super) life: u32,
+    /// Rises with each change of the process, so that no reply reaches a later one.
+    pub(super) boot: u32,
     pub(super) cut_until: Instant,
     /// Until then it can call others, but no call reaches it.
     pub(super) closed_until: Instant,
@@ -112,7 +112,7 @@ impl Host {
             config,
             files: None,
             process,
-            life: 0,
+            boot: 0,
             cut_until: Instant(0),
             closed_until: Instant(0),
             orphaned_since: None,
@@ -263,6 +263,6 @@ impl Host {
 
     fn change(&mut self, process: Process) {
         self.process = process;
-        self.life += 1;
+        self.boot += 1;
     }
 }

@@ -1,13 +1,13 @@
 //! What a node asks its machine once it has read its disk, before it serves.
 
 use driftless_core::ring::State;
-use driftless_core::start::{Answer, Outcome, Question, Refusal, Reply, Vetting};
+use driftless_core::start::{Outcome, Question, Refusal, Replies, Reply, Vetting};
 
 use super::host::Host;
 use super::plan::{host_at, resolve};
 use super::world::World;
-use crate::calls::call;
 use crate::check::start::{self, Violation};
+use crate::coverage::calls::call;
 
 impl World {
     /// Lets a process serve, unless it has to wait. Returns a refusal if it has to end.
@@ -60,8 +60,8 @@ impl World {
         let kept: Vec<_> = files.addresses.values().copied().collect();
         let questions =
             self.hosts[host].vet(now, |it| call!(Vetting::ask_for_repairers(it, &kept)));
-        let answers: Vec<_> = questions.into_iter().map(|it| self.inquire(host, it)).collect();
-        if !self.hosts[host].vet(now, |it| call!(Vetting::has_repairers(it, &answers))) {
+        let replies: Vec<_> = questions.into_iter().map(|it| self.inquire(host, it)).collect();
+        if !self.hosts[host].vet(now, |it| call!(Vetting::has_repairers(it, &replies))) {
             return Ok(true);
         }
         let can_repair = |it: &Host| {
@@ -75,11 +75,11 @@ impl World {
         Ok(false)
     }
 
-    fn inquire(&mut self, host: usize, question: Question) -> Answer {
+    fn inquire(&mut self, host: usize, question: Question) -> Replies {
         let at = resolve(&question.to);
         let other = host_at(at);
         let reply = self.hosts[other].state(self.now).filter(|_| self.reaches(host, other));
         let outcome = reply.map_or(Outcome::Silent, |it| Outcome::Greeted(Box::new(it)));
-        Answer::new(question, vec![Reply::new(at, outcome)])
+        Replies::new(question, vec![Reply::new(at, outcome)])
     }
 }

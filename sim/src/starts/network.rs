@@ -1,8 +1,8 @@
-//! Questions and their answers on the way.
+//! Questions and their replies on the way.
 
 use std::net::SocketAddr;
 
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::start::{Greeting, Question};
 use driftless_core::{Instant, Span};
 
@@ -16,7 +16,7 @@ const TIMEOUT_MS: u64 = 1_000;
 pub(super) enum Asker {
     Host {
         host: usize,
-        life: u32,
+        boot: u32,
     },
     /// The order that began at this time.
     Operator(Instant),
@@ -48,24 +48,24 @@ impl Flight {
 
 #[derive(Debug)]
 pub(super) struct Network {
-    chance: Chance,
+    rng: Rng,
     flights: Vec<Flight>,
 }
 
 impl Network {
-    pub(super) fn new(chance: Chance) -> Self {
-        Self { chance, flights: Vec::new() }
+    pub(super) fn new(rng: Rng) -> Self {
+        Self { rng, flights: Vec::new() }
     }
 
     pub(super) fn ask(&mut self, asker: Asker, question: Question, now: Instant) {
-        let due = now.plus(Span::millis(self.chance.up_to(100)));
+        let due = now.plus(Span::millis(self.rng.up_to(100)));
         self.flights.push(Flight { asker, question, leg: Leg::Out, due });
     }
 
     /// Sends a reply back. Without one, the port refuses at once, or the asker times out.
     pub(super) fn reply(&mut self, flight: Flight, reply: Option<Greeting>, now: Instant) {
-        let times_out = reply.is_none() && self.chance.chance(1, 3);
-        let delay = if times_out { TIMEOUT_MS } else { self.chance.up_to(100) };
+        let times_out = reply.is_none() && self.rng.chance(1, 3);
+        let delay = if times_out { TIMEOUT_MS } else { self.rng.up_to(100) };
         let leg = Leg::Back { reply: reply.map(Box::new), made_at: now };
         self.flights.push(Flight { leg, due: now.plus(Span::millis(delay)), ..flight });
     }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use driftless_core::NodeId;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::start::{Founding, Greeting, SharedSettings, StartConfig, Target};
 
 use crate::draw::pick;
@@ -37,16 +37,16 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn draw(chance: &mut Chance, variety: &mut Chance) -> Self {
-        let founding = pick(chance, &[Founding::Auto, Founding::Unanimous, Founding::Explicit]);
+    pub(super) fn draw(rng: &mut Rng, variety: &mut Rng) -> Self {
+        let founding = pick(rng, &[Founding::Auto, Founding::Unanimous, Founding::Explicit]);
         let kinds = [Peers::All, Peers::All, Peers::Founders, Peers::Seed, Peers::RetiredSeed];
-        let peers = pick(chance, &kinds);
+        let peers = pick(rng, &kinds);
         let retires = peers == Peers::RetiredSeed;
-        let founders = if retires { 3 } else { pick(chance, &[1, 2, 3, 3, 5]) };
-        let nodes = founders + if retires { 1 } else { pick(chance, &[0, 1, 2]) };
+        let founders = if retires { 3 } else { pick(rng, &[1, 2, 3, 3, 5]) };
+        let nodes = founders + if retires { 1 } else { pick(rng, &[0, 1, 2]) };
         // A seed, or a sole founder, cannot tell a stranger from the cluster that it has lost.
-        let has_stranger = peers == Peers::All && founders > 1 && chance.chance(1, 2);
-        let called = has_stranger.then(|| chance.up_to(nodes as u64 - 1) as usize);
+        let has_stranger = peers == Peers::All && founders > 1 && rng.chance(1, 2);
+        let called = has_stranger.then(|| rng.up_to(nodes as u64 - 1) as usize);
         let is_varied = variety.chance(1, 2);
         let has_names = is_varied && variety.chance(1, 2);
         Self { nodes, founders, founding, peers, called, is_varied, has_names }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::start::{
-    Action, Answer, Decision, Form, Founding, Greeting, Order, Outcome, Progress, Refusal, Reply,
+    Action, Decision, Form, Founding, Greeting, Order, Outcome, Progress, Refusal, Replies, Reply,
     RingFacts, Search, Vetting,
 };
 use driftless_core::{Instant, Span};
@@ -15,8 +15,8 @@ use super::faults::Nemesis;
 use super::host::{CALL_EVERY, Files, Host, Process, Round, Running};
 use super::network::{Asker, Flight, Leg, Network};
 use super::plan::{Plan, host_at};
-use crate::calls::call;
 use crate::check::start::{self, Opinion, Past, SurvivorCall, Violation};
+use crate::coverage::calls::call;
 use crate::run::Finding;
 
 /// The time between two looks at all hosts.
@@ -52,17 +52,17 @@ pub(super) struct World {
     has_founded: bool,
     network: Network,
     /// For what nodes draw, and for the time that they load.
-    chance: Chance,
+    rng: Rng,
     seed: Seed,
 }
 
 impl World {
     pub(super) fn new(seed: u64) -> Self {
         let seed = Seed::from_number(seed);
-        let mut chance = Chance::new(seed, 0);
-        let plan = Plan::draw(&mut chance, &mut Chance::new(seed, 11));
+        let mut rng = Rng::new(seed, 0);
+        let plan = Plan::draw(&mut rng, &mut Rng::new(seed, 11));
         let mut host = |at: usize| {
-            let starts_at = Instant(Span::millis(chance.up_to(4_000)).0);
+            let starts_at = Instant(Span::millis(rng.up_to(4_000)).0);
             Host::new(plan.config(at, at as u32 + 1), starts_at)
         };
         Self {
@@ -72,8 +72,8 @@ impl World {
             operator: None,
             trace: vec![format!("{plan:?}")],
             has_founded: false,
-            network: Network::new(Chance::new(seed, 1)),
-            chance,
+            network: Network::new(Rng::new(seed, 1)),
+            rng,
             seed,
         }
     }
@@ -109,7 +109,7 @@ impl World {
                     std::mem::take(&mut starting.is_misconfigured) && starting.files.is_some();
                 starting.config.settings = self.plan.settings(if errs { 2 } else { 1 });
                 if self.hosts[host].files.is_some() {
-                    let loads_for = Span::millis(self.chance.up_to(2_000));
+                    let loads_for = Span::millis(self.rng.up_to(2_000));
                     self.hosts[host].run(true, self.now, loads_for);
                 } else {
                     self.hosts[host].search(self.now);
@@ -122,7 +122,7 @@ impl World {
     }
 
     fn step_search(&mut self, host: usize) -> Result<(), Violation> {
-        let asker = Asker::Host { host, life: self.hosts[host].life };
+        let asker = Asker::Host { host, boot: self.hosts[host].boot };
         let is_orphaned = self.hosts[host].orphaned_since.is_some();
         let searching = self.hosts[host].searching().expect("its directory is empty");
         call!(Search::looked(&mut searching.search, is_orphaned));
@@ -133,9 +133,9 @@ impl World {
                 self.network.ask(asker, question, self.now);
             }
         }
-        let Some(answers) = searching.round.finish() else { return Ok(()) };
+        let Some(replies) = searching.round.finish() else { return Ok(()) };
         let greetings = std::mem::take(&mut searching.greetings);
-        match call!(Search::decide(&mut searching.search, &answers, self.now)) {
+        match call!(Search::decide(&mut searching.search, &replies, self.now)) {
             Decision::Wait(wait) => {
                 if searching.wait.replace(wait.clone()).as_ref() != Some(&wait) {
                     self.note(host, &wait.to_string());
@@ -190,9 +190,9 @@ impl World {
     fn claim(&mut self, host: usize, follows: Option<&Greeting>) -> Result<(), Violation> {
         let joins = follows.is_some_and(|it| it.ring.epoch > 0);
         let own_origin = if self.plan.founders == 1 { self.now.0 } else { 0 };
-        let secret = follows.and_then(|it| it.secret).unwrap_or_else(|| self.chance.bits() | 1);
+        let secret = follows.and_then(|it| it.secret).unwrap_or_else(|| self.rng.bits() | 1);
         self.hosts[host].files = Some(Files {
-            instance: self.chance.bits(),
+            instance: self.rng.bits(),
             secret,
             origin: follows.map_or(own_origin, |it| it.origin),
             had_others: joins,
@@ -218,7 +218,7 @@ impl World {
         if calls {
             self.call_all(host)?;
         }
-        let asker = Asker::Host { host, life: self.hosts[host].life };
+        let asker = Asker::Host { host, boot: self.hosts[host].boot };
         let Running { vetting, started, .. } = self.hosts[host].running().expect("it runs");
         if call!(Vetting::wake_at(vetting)).is_some_and(|at| at.0 <= now.since(*started).0) {
             self.hosts[host].vet(now, |_| ());
@@ -406,8 +406,8 @@ impl World {
                 self.network.ask(asker, question, self.now);
             }
         }
-        let Some(answers) = operator.round.finish() else { return };
-        let progress = call!(Order::decide(&mut operator.order, &answers, self.now));
+        let Some(replies) = operator.round.finish() else { return };
+        let progress = call!(Order::decide(&mut operator.order, &replies, self.now));
         if !matches!(progress, Progress::Waits(_)) {
             self.operator = None;
             self.note(0, &format!("sees the order end: {progress:?}"));
@@ -428,19 +428,19 @@ impl World {
         };
         let outcome = reply.clone().map_or(Outcome::Silent, Outcome::Greeted);
         let is_inquiry = flight.question.form == Form::Inquiry;
-        let answer = Answer::new(flight.question, vec![Reply::new(at, outcome)]);
+        let response = Replies::new(flight.question, vec![Reply::new(at, outcome)]);
         match flight.asker {
             Asker::Operator(begun) => {
                 if let Some(operator) = self.operator.as_mut().filter(|it| it.begun == begun) {
                     operator.heard.extend(reply.map(|_| receiver));
-                    operator.round.answers.push(answer);
+                    operator.round.replies.push(response);
                 }
             }
-            Asker::Host { host, life } if self.hosts[host].life != life => (),
+            Asker::Host { host, boot } if self.hosts[host].boot != boot => (),
             Asker::Host { host, .. } => {
                 let Some(searching) = self.hosts[host].searching() else {
                     return self.hosts[host]
-                        .vet(self.now, |it| call!(Vetting::answered(it, answer)));
+                        .vet(self.now, |it| call!(Vetting::replied(it, response)));
                 };
                 if let Some(reply) = reply.filter(|_| is_inquiry) {
                     searching.witnessed.replied(receiver, made_at);
@@ -449,7 +449,7 @@ impl World {
                     }
                     searching.greetings.insert(receiver, *reply);
                 }
-                searching.round.answers.push(answer);
+                searching.round.replies.push(response);
             }
         }
     }
@@ -458,7 +458,7 @@ impl World {
         let receiver = flight.receiver();
         let now = self.now;
         let sender = match flight.asker {
-            Asker::Host { host, life } if self.hosts[host].life != life => return None,
+            Asker::Host { host, boot } if self.hosts[host].boot != boot => return None,
             Asker::Host { host, .. } => host,
             Asker::Operator(_) => receiver,
         };

@@ -1,9 +1,9 @@
 //! The events of engines and membership machines, as records of the trace.
 
-use driftless_core::{Event, Life, NodeId, PartitionId, Role};
+use driftless_core::{Boot, Event, NodeId, PartitionId, Role};
 
 use super::{Kind, Party, Record};
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 
 /// The record of an event of a node.
 pub(super) fn record(at: Time, node: NodeId, event: &Event) -> Record {
@@ -96,7 +96,7 @@ fn peer_of(event: &Event) -> Option<Party> {
         | Event::PeerRelayed { node, .. }
         | Event::Member { node, .. }
         | Event::DuplicateNode { node } => Some(Party::Node(node)),
-        Event::AnswerLost { client } | Event::LoginFailed { client } => {
+        Event::ReplyLost { client } | Event::LoginFailed { client } => {
             Some(Party::Client(client.0))
         }
         _ => None,
@@ -136,8 +136,8 @@ fn describe(event: &Event) -> String {
         Event::ReplicaDeleted { partition } => format!("p{} is deleted", partition.0),
         Event::Reconfigured { partition, step } => format!("p{} moves: {step:?}", partition.0),
         Event::Born { partition } => format!("p{} is new", partition.0),
-        Event::Forgot { told_by, life, known } => describe_forgotten(life, known, told_by),
-        Event::Outlived { life, later } => describe_outlived(life, later),
+        Event::Forgot { told_by, boot, known } => describe_forgotten(boot, known, told_by),
+        Event::Outlived { boot, later } => describe_outlived(boot, later),
         Event::Repaired { partition: p, index } => format!("p{} repaired up to {}", p.0, index.0),
         Event::SnapshotMade { partition: p, index } => {
             format!("p{} snapshot up to {}", p.0, index.0)
@@ -169,7 +169,7 @@ fn describe(event: &Event) -> String {
         Event::PeerSilent { node, silent: false } => format!("hears n{} again", node.0),
         Event::PeerRelayed { node, relay } => describe_relay(node, relay),
         Event::MessagesLost { from } => format!("has lost messages of n{}", from.0),
-        Event::AnswerLost { client } => format!("cannot answer client {}", client.0),
+        Event::ReplyLost { client } => format!("cannot answer client {}", client.0),
         Event::ElementLost { partition } => format!("p{} may have lost an element", partition.0),
         Event::UsersChanged { as_of } => format!("applies the users as of {}", as_of.0),
         Event::LoginFailed { client } => format!("login of client {} failed", client.0),
@@ -206,15 +206,15 @@ fn describe_stall(stalled: bool) -> &'static str {
     if stalled { "disk stalls" } else { "disk answers again" }
 }
 
-fn describe_forgotten(life: Life, known: Life, told_by: NodeId) -> String {
-    let life = life.number();
+fn describe_forgotten(boot: Boot, known: Boot, told_by: NodeId) -> String {
+    let boot = boot.number();
     let known = known.number();
     let node = told_by.0;
-    format!("life {life} has forgotten life {known} that n{node} knows")
+    format!("life {boot} has forgotten life {known} that n{node} knows")
 }
 
-fn describe_outlived(life: Life, later: Life) -> String {
-    format!("life {} finds writes of life {}", life.number(), later.number())
+fn describe_outlived(boot: Boot, later: Boot) -> String {
+    format!("life {} finds writes of life {}", boot.number(), later.number())
 }
 
 fn describe_relay(node: NodeId, relay: Option<NodeId>) -> String {

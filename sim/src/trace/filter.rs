@@ -6,7 +6,7 @@ use driftless_core::{NodeId, PartitionId};
 
 use super::frames::on_one_line;
 use super::{Kind, Party, Record, Trace};
-use crate::queue::{MS, Time};
+use crate::hardware::queue::{MS, Time};
 
 /// Chooses records. A record has to meet each condition that is set.
 #[derive(Clone, Debug, Default)]

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::frames::{Summary, summarize, summarize_datagram};
 use super::{Delivery, Kind, Party, Record};
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 
 /// A sender and a receiver.
 type Link = (NodeId, NodeId);

@@ -10,9 +10,9 @@ use driftless_core::bytes::Reader;
 use driftless_core::engine::describe_frames;
 
 /// The most bytes of a key or value that are shown.
-const MOST_BYTES: usize = 64;
+const MAX_BYTES: usize = 64;
 /// The most words of a command that are shown.
-const MOST_WORDS: usize = 16;
+const MAX_WORDS: usize = 16;
 /// Fields that rarely explain anything.
 const MINOR: [&str; 15] = [
     "age",
@@ -22,7 +22,7 @@ const MINOR: [&str; 15] = [
     "hears",
     "knows",
     "leads",
-    "life",
+    "boot",
     "needs",
     "place",
     "proto",
@@ -86,7 +86,7 @@ fn condense(description: &str) -> Summary {
         } else if wrapper == "PartitionId" && partition.is_none() {
             partition = word.parse().ok().map(PartitionId);
         } else if field == "term" && fields.ends_with("fate=Done") {
-            // The answer to a command that is done has counters in the place of its term.
+            // The reply to a command that is done has counters in the place of its term.
         } else if !MINOR.contains(&field) {
             fields += &value_of(field, wrapper, word);
         }
@@ -119,7 +119,9 @@ fn bytes_of(name: &str, field: &str, bytes: &[u8]) -> String {
             format!(" `{}`", show_words((0..count).map_while(|_| reader.bytes().ok())))
         }
         (_, "frame") => format!(" [{}]", summarize(bytes).text),
-        ("Answer", _) | (_, "channel" | "message") => format!(" {field}={}", show_bytes(bytes)),
+        ("ForwardReply", _) | (_, "channel" | "message") => {
+            format!(" {field}={}", show_bytes(bytes))
+        }
         (_, "") => format!(" {}B", bytes.len()),
         _ => format!(" {field}={}B", bytes.len()),
     }
@@ -128,7 +130,7 @@ fn bytes_of(name: &str, field: &str, bytes: &[u8]) -> String {
 /// A key or value on one line. Unless it is one plain word, it stands in quotes, with escapes as
 /// `redis-cli` prints them. A long one is cut.
 pub(crate) fn show_bytes(bytes: &[u8]) -> String {
-    let shown = &bytes[..bytes.len().min(MOST_BYTES)];
+    let shown = &bytes[..bytes.len().min(MAX_BYTES)];
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"\\".contains(byte);
     let mut text = if !shown.is_empty() && shown.iter().all(is_plain) {
         String::from_utf8_lossy(shown).into_owned()
@@ -152,7 +154,7 @@ pub(crate) fn on_one_line(text: &str) -> String {
 
 /// A command on one line. A long one is cut.
 pub(crate) fn show_words<'a>(mut words: impl Iterator<Item = &'a [u8]>) -> String {
-    let mut shown: Vec<_> = words.by_ref().take(MOST_WORDS).map(show_bytes).collect();
+    let mut shown: Vec<_> = words.by_ref().take(MAX_WORDS).map(show_bytes).collect();
     match words.count() {
         0 => {}
         more => shown.push(format!("...({more} more)")),
@@ -179,9 +181,9 @@ mod tests {
             "RequestVoteReply p2 term=7 pre refused",
         );
         check(
-            "Answer(Answer { life: Life(9), fate: Done, leader: Some(NodeId(3)), bytes: [43, 13] })",
+            "ForwardReply(ForwardReply { boot: Boot(9), fate: Done, leader: Some(NodeId(3)), bytes: [43, 13] })",
             None,
-            "Answer fate=Done leader=n3 bytes=\"+\\r\"",
+            "ForwardReply fate=Done leader=n3 bytes=\"+\\r\"",
         );
         check("Eventual(PartitionId(5), WriterLost)", Some(5), "WriterLost p5");
         check("Eventual(PartitionId(5), Batch([0, 0]))", Some(5), "Batch p5 2B");

@@ -9,9 +9,9 @@ use driftless_core::{Index, Keyspace, NodeId, PartitionId, ReplicaView, WallTime
 use super::show_bytes;
 
 /// The most elements of a collection that are shown.
-const MOST_ELEMENTS: usize = 8;
+const MAX_ELEMENTS: usize = 8;
 /// The most keys that a difference names.
-const MOST_DIFFERENT: usize = 3;
+const MAX_DIFFERENT: usize = 3;
 
 /// A copy of all keys of a store, by keyspace and name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Keys {
             let [one, other] = contrast(self.0.get(key), other.0.get(key));
             format!("key {} is {one} {}, but {other} {}", name_of(key), places[0], places[1])
         };
-        let mut parts: Vec<_> = keys.by_ref().take(MOST_DIFFERENT).map(describe).collect();
+        let mut parts: Vec<_> = keys.by_ref().take(MAX_DIFFERENT).map(describe).collect();
         match keys.count() {
             0 => {}
             more => parts.push(format!("{more} more differ")),
@@ -85,7 +85,7 @@ fn contrast(one: Option<&Held>, other: Option<&Held>) -> [String; 2] {
     let (equal, fit) = match (one.kind, other.kind) {
         _ if one.elements == other.elements => (0, 1),
         (Type::String, Type::String) => (common(&one.elements[0], &other.elements[0]), 48),
-        _ if one.kind == other.kind => (common(&one.elements, &other.elements), MOST_ELEMENTS),
+        _ if one.kind == other.kind => (common(&one.elements, &other.elements), MAX_ELEMENTS),
         _ => (0, 1),
     };
     let both = [one, other].map(|held| held.show(if equal < fit { 0 } else { equal }));
@@ -113,10 +113,9 @@ impl Held {
             return format!("{skipped}{text}{}", until(self.expires_at));
         }
         let rest = &self.elements[from..];
-        let mut shown: Vec<_> =
-            rest.iter().take(MOST_ELEMENTS).map(|it| self.element(it)).collect();
-        if rest.len() > MOST_ELEMENTS {
-            shown.push(format!("...({} more)", rest.len() - MOST_ELEMENTS));
+        let mut shown: Vec<_> = rest.iter().take(MAX_ELEMENTS).map(|it| self.element(it)).collect();
+        if rest.len() > MAX_ELEMENTS {
+            shown.push(format!("...({} more)", rest.len() - MAX_ELEMENTS));
         }
         format!("{} [{skipped}{}]{}", self.kind.name(), shown.join(", "), until(self.expires_at))
     }

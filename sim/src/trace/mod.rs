@@ -16,7 +16,7 @@ use std::fmt::{Arguments, Write as _};
 
 use driftless_core::{Event, NodeId};
 
-use crate::queue::{MS, Time};
+use crate::hardware::queue::{MS, Time};
 
 pub use filter::Filter;
 use flights::Flights;
@@ -224,7 +224,7 @@ impl Trace {
     }
 
     /// Whether answers and commits get a line at the moment.
-    pub(crate) fn shows_answers(&self) -> bool {
+    pub(crate) fn shows_replies(&self) -> bool {
         self.enabled && !self.quiet
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use driftless_core::{NodeId, PartitionId, Role};
 
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 
 /// One event of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,8 +76,8 @@ pub enum Kind {
     Ring,
     /// A client sends a command to its peer.
     Command,
-    /// A client gets an answer from its peer.
-    Answer {
+    /// A client gets a reply from its peer.
+    Reply {
         /// When it sent the command.
         since: Time,
     },
@@ -146,7 +146,7 @@ impl Kind {
             Self::Gossip => "gossip",
             Self::Ring => "ring",
             Self::Command | Self::Hangup => "command",
-            Self::Answer { .. } => "answer",
+            Self::Reply { .. } => "answer",
             Self::Message(_) => "message",
             Self::State => "state",
             Self::Violation => "violation",
@@ -199,7 +199,7 @@ impl Names {
             (Kind::Ends, _) => write!(out, "fault ends ({who}): {text}"),
             (Kind::Ring, _) => write!(out, "ring: {text}"),
             (Kind::Command, _) => write!(out, "{who} -> {peer} {text}"),
-            (Kind::Answer { .. }, _) => write!(out, "{who}: {text}"),
+            (Kind::Reply { .. }, _) => write!(out, "{who}: {text}"),
             (Kind::Message(delivery), _) => {
                 write!(out, "{who} -> {peer} {text} ")?;
                 match delivery {

@@ -43,7 +43,7 @@ impl Transcript {
         self.happened.push(line.into());
     }
 
-    pub(crate) fn answered(&mut self, Place(at): Place, reply: String) {
+    pub(crate) fn replied(&mut self, Place(at): Place, reply: String) {
         let exchange = &mut self.exchanges[at];
         // Each report of a node raises the epoch of the ring, so it is a kind of time.
         let is_epoch = exchange.command.starts_with("RING ") && reply.parse::<u64>().is_ok();

@@ -6,9 +6,9 @@ use driftless_core::ring::Level;
 
 use crate::check::holds_everywhere::{self, Change, HoldsEverywhere, Outcome};
 use crate::connections::Clients;
-use crate::machines::chances::Indices as _;
-use crate::queue::MS;
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
@@ -63,11 +63,11 @@ impl Workload for Admins {
     }
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.workload;
+        let rng = &mut clients.machines.rngs.workload;
         let is_admin = client == self.admin;
-        let pause = chance.between(1, if is_admin { 1_000 } else { 300 }) * MS;
-        let moves = chance.chance(1, if is_admin { 4 } else { 40 });
-        let node = chance.index(clients.machines.nodes.len());
+        let pause = rng.between(1, if is_admin { 1_000 } else { 300 }) * MS;
+        let moves = rng.chance(1, if is_admin { 4 } else { 40 });
+        let node = rng.index(clients.machines.nodes.len());
         if clients.machines.settling {
             return clients.disconnect_client(client);
         } else if let Some(since) = clients.connections[client].oldest_pending() {
@@ -139,7 +139,7 @@ impl Admins {
         self.changes += 1;
         let value = FIRST_VALUE + self.changes;
         let change = Change { node, sent_at: clients.machines.now, value };
-        let dice = clients.machines.chances.workload.up_to(7);
+        let dice = clients.machines.rngs.workload.up_to(7);
         // A pause would hold the clients of other workloads longer than their checkers allow.
         if dice == 0 && clients.options.workload.clients == 0 {
             // A clock may run fast.

@@ -1,7 +1,7 @@
 //! Clients that read backups, and tellers, who meanwhile make transfers between accounts.
 //!
 //! An account is a list of the numbers of its writes. A transfer is two writes, and the second one
-//! waits for the answer to the first.
+//! waits for the reply to the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +20,8 @@ use crate::check::{Moment, as_modelled};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
-use crate::machines::chances::Indices as _;
-use crate::queue::{MS, Time};
+use crate::hardware::queue::{MS, Time};
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
@@ -65,9 +65,9 @@ struct Reading {
     begun: [Moment; 2],
 }
 
-/// The meaning of an answer to such a client.
+/// The meaning of a reply to such a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BankAnswer {
+pub(crate) enum BankReply {
     Written(u64),
     LastWrite,
     Begun,
@@ -110,7 +110,7 @@ impl Reading {
 }
 
 impl Workload for Backups {
-    type Tag = BankAnswer;
+    type Tag = BankReply;
 
     /// Adds the readers of the workload, and their tellers.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
@@ -123,7 +123,7 @@ impl Workload for Backups {
         }
     }
 
-    /// Such a client acts. It keeps its connection, unless an answer takes too long.
+    /// Such a client acts. It keeps its connection, unless a reply takes too long.
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         let now = clients.machines.now;
         let mut pause = MS;
@@ -149,27 +149,27 @@ impl Workload for Backups {
     fn replied(
         &mut self,
         client: usize,
-        meaning: BankAnswer,
-        answer: &[u8],
+        meaning: BankReply,
+        reply: &[u8],
         clients: &mut Clients<'_>,
     ) {
-        let Ok(Some((value, _))) = decode(answer) else { return };
+        let Ok(Some((value, _))) = decode(reply) else { return };
         let outcome = match (meaning, value) {
-            (BankAnswer::Written(number), Value::Integer(_)) => {
+            (BankReply::Written(number), Value::Integer(_)) => {
                 self.flights.insert(number, clients.flight(client));
                 return self.one_moment.known(number);
             }
-            (BankAnswer::LastWrite, Value::Bulk(text)) => {
+            (BankReply::LastWrite, Value::Bulk(text)) => {
                 return self.one_moment.known(number_in(text));
             }
-            (BankAnswer::Written(_) | BankAnswer::LastWrite, _) => return,
-            (BankAnswer::Begun, Value::Array(_)) => {
+            (BankReply::Written(_) | BankReply::LastWrite, _) => return,
+            (BankReply::Begun, Value::Array(_)) => {
                 if let Some(Banker::Reader(Some(reading))) = &mut self.bankers[client] {
                     reading.begun[1] = Moment(clients.machines.now);
                 }
                 return;
             }
-            (BankAnswer::Page, Value::Array(mut parts)) => {
+            (BankReply::Page, Value::Array(mut parts)) => {
                 match (&mut self.bankers[client], [(); 3].map(|()| parts.next())) {
                     (
                         Some(Banker::Reader(Some(reading))),
@@ -185,8 +185,8 @@ impl Workload for Backups {
                     _ => Err("a client has got a page of no backup".into()),
                 }
             }
-            (BankAnswer::Page, Value::Null) => self.end_backup(client, clients),
-            (BankAnswer::Begun | BankAnswer::Page, _) => {
+            (BankReply::Page, Value::Null) => self.end_backup(client, clients),
+            (BankReply::Begun | BankReply::Page, _) => {
                 clients.connections[client].tasks |= role::BANKS;
                 self.bankers[client] = Some(Banker::Reader(None));
                 return clients.counts.coverage.reach(Situation::BackupFailed);
@@ -197,17 +197,17 @@ impl Workload for Backups {
         }
     }
 
-    /// In a scenario, one BACKUP NEXT reads all pages. Returns whether this answer is such a page.
-    fn take_push(&mut self, client: usize, answer: &[u8], clients: &mut Clients<'_>) -> bool {
-        let on_answer = BankAnswer::Page;
+    /// In a scenario, one BACKUP NEXT reads all pages. Returns whether this reply is such a page.
+    fn take_push(&mut self, client: usize, reply: &[u8], clients: &mut Clients<'_>) -> bool {
+        let on_reply = BankReply::Page;
         let state = &clients.connections[client];
-        let is_page = answer[0] == b'*'
-            && state.pending.front().is_some_and(|it| it.tag() == Some(on_answer));
+        let is_page =
+            reply[0] == b'*' && state.pending.front().is_some_and(|it| it.tag() == Some(on_reply));
         if !is_page || state.name.is_none() {
             return false;
         }
-        self.replied(client, BankAnswer::Page, answer, clients);
-        clients.send_unrecorded(client, &[b"BACKUP", b"NEXT"], on_answer);
+        self.replied(client, BankReply::Page, reply, clients);
+        clients.send_unrecorded(client, &[b"BACKUP", b"NEXT"], on_reply);
         clients.connections[client].pending.pop_back();
         true
     }
@@ -215,7 +215,7 @@ impl Workload for Backups {
 
 impl Backups {
     fn connect_banker(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let node = clients.machines.chances.backups.index(clients.machines.nodes.len());
+        let node = clients.machines.rngs.backups.index(clients.machines.nodes.len());
         if clients.machines.now >= clients.machines.quiet_until
             && clients.machines.nodes[node].takes_clients()
         {
@@ -223,7 +223,7 @@ impl Backups {
             match &mut self.bankers[client] {
                 Some(Banker::Reader(reading)) => *reading = None,
                 // A follower may show a write before its leader has answered it.
-                _ => state.read_only = clients.machines.chances.backups.chance(1, 3),
+                _ => state.read_only = clients.machines.rngs.backups.chance(1, 3),
             }
             clients.open(client, node);
         }
@@ -231,14 +231,14 @@ impl Backups {
 
     /// Sends a half of a transfer, or looks at an account. Returns the pause after that.
     fn transfer(&mut self, client: usize, clients: &mut Clients<'_>) -> Time {
-        let chance = &mut clients.machines.chances.backups;
-        let account = format!("{PREFIX}{}", chance.up_to(ACCOUNTS - 1));
-        let looks = chance.chance(1, 4);
+        let rng = &mut clients.machines.rngs.backups;
+        let account = format!("{PREFIX}{}", rng.up_to(ACCOUNTS - 1));
+        let looks = rng.chance(1, 4);
         let Some(Banker::Teller(is_half_done)) = &mut self.bankers[client] else {
             return MS;
         };
         *is_half_done ^= !looks;
-        let pause = if *is_half_done { MS } else { chance.between(1, 60) * MS };
+        let pause = if *is_half_done { MS } else { rng.between(1, 60) * MS };
         let number = self.one_moment.next_number().to_string();
         let words = if looks { ["LINDEX", &account, "-1"] } else { ["RPUSH", &account, &number] };
         self.send_for_bank(client, &words, clients);
@@ -248,9 +248,9 @@ impl Backups {
     /// Begins a backup, or asks for a page. Some readers stall, and some vanish.
     fn read_backup(&mut self, client: usize, clients: &mut Clients<'_>) -> Time {
         let is_reading = matches!(self.bankers[client], Some(Banker::Reader(Some(_))));
-        match clients.machines.chances.backups.up_to(199) {
+        match clients.machines.rngs.backups.up_to(199) {
             0 => clients.disconnect_client(client),
-            1 => return clients.machines.chances.backups.between(100, 8_000) * MS,
+            1 => return clients.machines.rngs.backups.between(100, 8_000) * MS,
             _ if is_reading => self.send_for_bank(client, &["BACKUP", "NEXT"], clients),
             2..10 if !eventual_keyspaces(client, clients).is_empty() => {
                 self.send_for_bank(client, &["BACKUP", "BEGIN", "EVENTUAL"], clients);
@@ -262,27 +262,27 @@ impl Backups {
     }
 
     fn send_for_bank(&mut self, client: usize, words: &[&str], clients: &mut Clients<'_>) {
-        let on_answer =
-            self.on_bank_answer(client, words, clients).expect("bankers send nothing else");
+        let on_reply =
+            self.on_bank_reply(client, words, clients).expect("bankers send nothing else");
         let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        clients.send_unrecorded(client, &parts, on_answer);
+        clients.send_unrecorded(client, &parts, on_reply);
     }
 
     /// Notes a command if it concerns accounts or backups. Scenarios send such commands too.
-    pub(crate) fn on_bank_answer(
+    pub(crate) fn on_bank_reply(
         &mut self,
         client: usize,
         words: &[&str],
         clients: &mut Clients<'_>,
-    ) -> Option<BankAnswer> {
+    ) -> Option<BankReply> {
         Some(match *words {
             ["RPUSH", account, number] if account.starts_with(PREFIX) => {
                 let number = number.parse().ok()?;
                 self.one_moment.sent(number);
                 self.flights.insert(number, (Moment(clients.machines.now), Moment(u64::MAX)));
-                BankAnswer::Written(number)
+                BankReply::Written(number)
             }
-            ["LINDEX", account, _] if account.starts_with(PREFIX) => BankAnswer::LastWrite,
+            ["LINDEX", account, _] if account.starts_with(PREFIX) => BankReply::LastWrite,
             ["BACKUP", "BEGIN"] | ["BACKUP", "BEGIN", "EVENTUAL"] => {
                 let reading = Reading {
                     backup: self.one_moment.begin(),
@@ -298,9 +298,9 @@ impl Backups {
                 };
                 clients.connections[client].tasks |= role::BANKS;
                 self.bankers[client] = Some(Banker::Reader(Some(Box::new(reading))));
-                BankAnswer::Begun
+                BankReply::Begun
             }
-            ["BACKUP", "NEXT"] => BankAnswer::Page,
+            ["BACKUP", "NEXT"] => BankReply::Page,
             _ => return None,
         })
     }

@@ -7,9 +7,9 @@ use driftless_core::NodeId;
 
 use crate::check::one_server::{self, OneServer, Presence};
 use crate::connections::Clients;
-use crate::machines::chances::Indices as _;
-use crate::queue::{MS, SECOND, Time};
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
@@ -86,10 +86,10 @@ impl Workload for Balanced {
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         self.review(clients);
-        let chance = &mut clients.machines.chances.workload;
-        let pause = chance.between(1, 150) * MS;
-        let moves = chance.chance(1, 40);
-        let node = chance.index(clients.machines.nodes.len());
+        let rng = &mut clients.machines.rngs.workload;
+        let pause = rng.between(1, 150) * MS;
+        let moves = rng.chance(1, 40);
+        let node = rng.index(clients.machines.nodes.len());
         let state = *self.state(client);
         if clients.machines.settling {
             return clients.disconnect_client(client);
@@ -183,7 +183,7 @@ impl Balanced {
     }
 
     fn operate(&mut self, client: usize, id: u64, clients: &mut Clients<'_>) {
-        let dice = clients.machines.chances.workload.up_to(7);
+        let dice = clients.machines.rngs.workload.up_to(7);
         if dice == 0 {
             let Some(victim) = self.choose(None, clients).filter(|it| *it != id) else { return };
             if let Some(other) = self.client_of(victim, clients) {
@@ -208,14 +208,14 @@ impl Balanced {
 
     /// The number of a connection with a task. Mostly it is open.
     fn choose(&self, task: Option<Task>, clients: &mut Clients<'_>) -> Option<u64> {
-        let may_be_closed = clients.machines.chances.workload.chance(1, 8);
+        let may_be_closed = clients.machines.rngs.workload.chance(1, 8);
         let fits = |(id, known): &(&u64, &Known)| {
             let own = self.states[known.client].map(|it| it.task);
             (task.is_none() || task == own)
                 && (may_be_closed || self.client_of(**id, clients).is_some())
         };
         let ids: Vec<u64> = self.known.iter().filter(fits).map(|(id, _)| *id).collect();
-        (!ids.is_empty()).then(|| ids[clients.machines.chances.workload.index(ids.len())])
+        (!ids.is_empty()).then(|| ids[clients.machines.rngs.workload.index(ids.len())])
     }
 
     fn take_reply(

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use driftless_core::ring::Ring;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use crate::check::Moment;
 use crate::check::strictly_serializable::step::{KEYS, LISTS, SETS, STRINGS, Step, name};
 use crate::check::strictly_serializable::{Form, NAME, RequestId};
 use crate::connections::Clients;
-use crate::machines::chances::Indices as _;
-use crate::queue::MS;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
@@ -70,10 +70,10 @@ impl Workload for Crossing {
         let now = clients.machines.now;
         let state = &clients.connections[client];
         let session = self.sessions[client].filter(|it| it.is_ready && state.connected);
-        let chance = &mut clients.machines.chances.workload;
-        let pause = chance.between(1, 2) * PERIOD_MS * MS - now % (PERIOD_MS * MS);
-        let pause = pause + chance.up_to(6 * MS);
-        let roams = chance.chance(1, 16);
+        let rng = &mut clients.machines.rngs.workload;
+        let pause = rng.between(1, 2) * PERIOD_MS * MS - now % (PERIOD_MS * MS);
+        let pause = pause + rng.up_to(6 * MS);
+        let roams = rng.chance(1, 16);
         if let Some(since) = state.oldest_pending() {
             clients.time_out(client, since);
         } else if clients.machines.settling {
@@ -81,10 +81,10 @@ impl Workload for Crossing {
         } else if now < clients.machines.quiet_until {
             // A fault of many steps is under way.
         } else if session.is_none() || roams {
-            let node = chance.index(clients.machines.nodes.len());
+            let node = rng.index(clients.machines.nodes.len());
             self.connect(client, node, clients);
         } else if let Some((family, keys)) = self.session(client).watched.take() {
-            let steps = self.draw_steps(chance);
+            let steps = self.draw_steps(rng);
             self.send((client, family), Form::Watched(keys), &steps, clients);
         } else {
             self.send_pipeline(client, clients);
@@ -212,35 +212,35 @@ impl Crossing {
         let is_atomic = !clients.options.workload.splits_multi_key;
         let ring = ring_of(client, clients).filter(|it| it.epoch().0 > 0);
         let lacks_setting = !is_atomic && ring.is_some_and(Ring::has_atomic_multi_key);
-        let chance = &mut clients.machines.chances.workload;
-        if lacks_setting && chance.chance(1, 4) {
+        let rng = &mut clients.machines.rngs.workload;
+        if lacks_setting && rng.chance(1, 4) {
             return send_text(client, "RING SET atomic-multi-key no", Awaited::Queued, clients);
         }
-        if chance.chance(1, 3) {
+        if rng.chance(1, 3) {
             return self.send_plain_pipeline((client, family), clients);
         }
-        let count = [1, 1, 1, 2, 3][clients.machines.chances.workload.index(5)];
+        let count = [1, 1, 1, 2, 3][clients.machines.rngs.workload.index(5)];
         let only_scripts = count == 3 && self.value % 4 == 0;
         for _ in 0..count {
-            let chance = &mut clients.machines.chances.workload;
-            let keys = two_of(0..KEYS, chance);
-            let [from, to] = two_of(LISTS, chance);
-            let (form, steps) = match chance.up_to(23) {
+            let rng = &mut clients.machines.rngs.workload;
+            let keys = two_of(0..KEYS, rng);
+            let [from, to] = two_of(LISTS, rng);
+            let (form, steps) = match rng.up_to(23) {
                 _ if only_scripts => {
-                    let steps = self.draw_steps(chance);
+                    let steps = self.draw_steps(rng);
                     // Most declare all their keys, and so go to the coordinator together.
-                    self.value |= i64::from(chance.chance(3, 4));
+                    self.value |= i64::from(rng.chance(3, 4));
                     (Form::Script, steps)
                 }
-                _ if is_atomic && chance.chance(1, 3) => {
-                    let [one, other] = two_of(STRINGS, chance);
+                _ if is_atomic && rng.chance(1, 3) => {
+                    let [one, other] = two_of(STRINGS, rng);
                     self.value += 1;
                     let both = [Step::Mget(one, other), Step::Mset(one, other, self.value)];
-                    (Form::Plain, vec![both[chance.index(2)]])
+                    (Form::Plain, vec![both[rng.index(2)]])
                 }
                 0 | 1 => return self.watch((client, family), keys, clients),
-                0..=4 => (Form::Multi, self.draw_steps(chance)),
-                5..=7 => (Form::Script, self.draw_steps(chance)),
+                0..=4 => (Form::Multi, self.draw_steps(rng)),
+                5..=7 => (Form::Script, self.draw_steps(rng)),
                 8 => (Form::Multi, keys.map(Step::Read).to_vec()),
                 9 | 10 => (Form::Multi, (0..KEYS).map(Step::Read).collect()),
                 11 => (Form::Plain, vec![Step::Blpop(from, to)]),
@@ -248,7 +248,7 @@ impl Crossing {
                 13 if is_atomic => (Form::Plain, vec![Step::Keys]),
                 13..=15 => (Form::Plain, vec![Step::Read(keys[0])]),
                 _ => {
-                    let step = self.draw_step(chance);
+                    let step = self.draw_step(rng);
                     let splits = matches!(step, Step::Mset(..) | Step::Mget(..) | Step::Del(..));
                     (if splits && !is_atomic { Form::Multi } else { Form::Plain }, vec![step])
                 }
@@ -259,28 +259,27 @@ impl Crossing {
 
     /// Sends reads, writes or both without waiting, as libraries do that share a connection.
     fn send_plain_pipeline(&mut self, place: (usize, usize), clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.workload;
-        let writes_in_4 = [0, 1, 2, 2, 4][chance.index(5)];
-        let keys = if chance.chance(1, 2) { STRINGS } else { 0..KEYS };
-        for _ in 0..chance.between(2, 6) {
-            let chance = &mut clients.machines.chances.workload;
-            let key = keys.start + chance.index(keys.len());
-            let step =
-                if chance.chance(writes_in_4, 4) { self.write(key) } else { Step::Read(key) };
+        let rng = &mut clients.machines.rngs.workload;
+        let writes_in_4 = [0, 1, 2, 2, 4][rng.index(5)];
+        let keys = if rng.chance(1, 2) { STRINGS } else { 0..KEYS };
+        for _ in 0..rng.between(2, 6) {
+            let rng = &mut clients.machines.rngs.workload;
+            let key = keys.start + rng.index(keys.len());
+            let step = if rng.chance(writes_in_4, 4) { self.write(key) } else { Step::Read(key) };
             self.send(place, Form::Plain, &[step], clients);
         }
     }
 
-    fn draw_steps(&mut self, chance: &mut Chance) -> Vec<Step> {
-        (0..chance.between(2, 4)).map(|_| self.draw_step(chance)).collect()
+    fn draw_steps(&mut self, rng: &mut Rng) -> Vec<Step> {
+        (0..rng.between(2, 4)).map(|_| self.draw_step(rng)).collect()
     }
 
-    fn draw_step(&mut self, chance: &mut Chance) -> Step {
-        let pairs = [STRINGS, LISTS, SETS].map(|keys| two_of(keys, chance));
+    fn draw_step(&mut self, rng: &mut Rng) -> Step {
+        let pairs = [STRINGS, LISTS, SETS].map(|keys| two_of(keys, rng));
         let [strings, lists, sets] = pairs;
-        let alike = pairs[chance.index(pairs.len())];
+        let alike = pairs[rng.index(pairs.len())];
         self.value += 1;
-        match chance.up_to(23) {
+        match rng.up_to(23) {
             0..=2 => Step::Read(alike[0]),
             3 => Step::Lpop(lists[0]),
             4 => Step::Fail(lists[0]),
@@ -292,7 +291,7 @@ impl Crossing {
             12 | 13 => Step::Lmove(lists[0], lists[1]),
             14 | 15 => Step::Smove(sets[0], sets[1], self.member),
             16 => Step::Sunionstore(sets[0], sets[1]),
-            _ => self.write(chance.index(KEYS)),
+            _ => self.write(rng.index(KEYS)),
         }
     }
 }
@@ -312,7 +311,7 @@ fn note_reply(id: RequestId, reply: &[u8], clients: &mut Clients<'_>) -> bool {
         })
     };
     let now = Moment(clients.machines.now);
-    let verdict = clients.connections.serializable.answered(now, id, reply, are_apart);
+    let verdict = clients.connections.serializable.replied(now, id, reply, are_apart);
     verdict.map_err(|what| clients.report_violation(NAME, what)) == Ok(true)
 }
 
@@ -322,7 +321,7 @@ fn send_text(client: usize, text: &str, tag: Awaited, clients: &mut Clients<'_>)
 }
 
 /// Two different keys.
-fn two_of(keys: Range<usize>, chance: &mut Chance) -> [usize; 2] {
-    let first = chance.index(keys.len());
-    [first, (first + 1 + chance.index(keys.len() - 1)) % keys.len()].map(|at| keys.start + at)
+fn two_of(keys: Range<usize>, rng: &mut Rng) -> [usize; 2] {
+    let first = rng.index(keys.len());
+    [first, (first + 1 + rng.index(keys.len() - 1)) % keys.len()].map(|at| keys.start + at)
 }

@@ -4,17 +4,17 @@
 use std::convert::Infallible;
 
 use driftless_core::command::connection::{Measured, Saves};
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{ClientId, Span, budget};
 
 use crate::check::error_fits::PROTOCOL;
 use crate::connections::Clients;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
+use crate::hardware::queue::MS;
 use crate::machines::node::Input;
 use crate::machines::reports::{Report, Reported};
+use crate::machines::rngs::Indices as _;
 use crate::options::Options;
-use crate::queue::MS;
 use crate::workload::Workload;
 
 const ADDRESS: &str = "192.0.2.9:50000";
@@ -24,7 +24,7 @@ const COMMANDS: [&str; 5] =
 
 #[derive(Debug)]
 pub(crate) struct Driver {
-    chance: Chance,
+    rng: Rng,
     /// `None`: the client has ended its side of the connection.
     visit: Option<Visit>,
 }
@@ -52,20 +52,20 @@ impl Workload for Driver {
             self.leave(visit, client, clients);
         } else {
             clients.disconnect_client(client);
-            let node = self.chance.index(clients.machines.nodes.len());
+            let node = self.rng.index(clients.machines.nodes.len());
             if clients.machines.faulty && clients.machines.nodes[node].up {
                 self.bring_news(node, client, clients);
                 self.visit = Some(self.arrive(node, client, clients));
             }
         }
-        clients.act_after(client, (1 + self.chance.up_to(300)) * MS);
+        clients.act_after(client, (1 + self.rng.up_to(300)) * MS);
     }
 }
 
 impl Driver {
     pub(crate) fn new(options: &Options) -> Self {
-        let chance = Chance::new(Seed::from_number(options.seed), stream::DRIVER_CHOICES);
-        Self { chance, visit: None }
+        let rng = Rng::new(Seed::from_number(options.seed), stream::DRIVER_CHOICES);
+        Self { rng, visit: None }
     }
 
     /// Tells all engines of a node about their machine.
@@ -74,10 +74,10 @@ impl Driver {
         let machines = &mut *clients.machines;
         let mut memory = budget::Report::default();
         if let Some(engine) = &machines.nodes[node].threads[0].engine {
-            memory.budget = *engine.books().budget();
-            memory.held = engine.books().all_held();
+            memory.budget = *engine.accounts().budget();
+            memory.held = engine.accounts().all_held();
         }
-        let sentinels = machines.addresses.iter().filter(|_| self.chance.chance(1, 2));
+        let sentinels = machines.addresses.iter().filter(|_| self.rng.chance(1, 2));
         let mut news = vec![
             Report::Memory(memory),
             Report::Measured(Measured { busy: Span(machines.now / 100), ..Measured::default() }),
@@ -88,8 +88,8 @@ impl Driver {
             news.push(Report::Saves(Saves::default()));
         }
         let zones = options.elastic.zones as usize;
-        if zones > 1 && self.chance.chance(1, 12) {
-            news.push(Report::Zone(format!("z{}", self.chance.index(zones))));
+        if zones > 1 && self.rng.chance(1, 12) {
+            news.push(Report::Zone(format!("z{}", self.rng.index(zones))));
         }
         for report in news {
             for thread in 0..machines.nodes[node].threads.len() {
@@ -100,16 +100,16 @@ impl Driver {
     }
 
     fn arrive(&mut self, node: usize, client: usize, clients: &mut Clients<'_>) -> Visit {
-        let thread = self.chance.index(clients.options.engines.into());
+        let thread = self.rng.index(clients.options.engines.into());
         clients.open_unchecked(client, (node, thread));
         clients.report(client, Report::Address(ADDRESS.into()));
-        let is_of_node = self.chance.chance(1, 3);
+        let is_of_node = self.rng.chance(1, 3);
         if is_of_node {
             clients.report(client, Report::OfNode);
-        } else if self.chance.chance(1, 2) {
+        } else if self.rng.chance(1, 2) {
             clients.report(client, Report::Within);
         }
-        let is_protected = self.chance.chance(1, 2);
+        let is_protected = self.rng.chance(1, 2);
         let first = if is_protected { "CLIENT NO-EVICT ON" } else { "CLIENT NO-EVICT OFF" };
         for command in [first].into_iter().chain(COMMANDS) {
             let words: Vec<_> = command.split(' ').map(str::as_bytes).collect();
@@ -132,7 +132,7 @@ impl Driver {
             clients.report_violation(PROTOCOL, "a node refuses its own connection".into());
         }
         for report in [Report::Unreachable, Report::WaitsNoLonger, Report::Ended] {
-            if self.chance.chance(1, 2) {
+            if self.rng.chance(1, 2) {
                 clients.report(client, report);
             }
         }

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use driftless_core::command::connection::Buffered;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use crate::check::within_budget;
 use crate::connections::Clients;
 use crate::draw::stream;
-use crate::machines::chances::Indices;
+use crate::hardware::queue::MS;
 use crate::machines::reports::Report;
+use crate::machines::rngs::Indices;
 use crate::options::Options;
-use crate::queue::MS;
 use crate::workload::Workload;
 
 const CLIENTS: usize = 4;
@@ -63,7 +63,7 @@ const GREEDS: [Greed; 12] = [
 /// The greedy clients.
 #[derive(Debug)]
 pub(crate) struct Greedy {
-    chance: Chance,
+    rng: Rng,
     greeds: BTreeMap<usize, Greed>,
     /// By client: the bytes in its inbox that it may share with others.
     shared: BTreeMap<usize, usize>,
@@ -84,7 +84,7 @@ impl Workload for Greedy {
     }
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        if !clients.machines.faulty || clients.machines.settling || self.chance.chance(1, 12) {
+        if !clients.machines.faulty || clients.machines.settling || self.rng.chance(1, 12) {
             clients.disconnect_client(client);
         } else if clients.connections[client].connected {
             self.check(client, clients);
@@ -93,15 +93,15 @@ impl Workload for Greedy {
             self.connect(client, clients);
         }
         if !clients.machines.settling {
-            clients.act_after(client, (100 + self.chance.up_to(200)) * MS);
+            clients.act_after(client, (100 + self.rng.up_to(200)) * MS);
         }
     }
 }
 
 impl Greedy {
     pub(crate) fn new(options: &Options) -> Self {
-        let chance = Chance::new(Seed::from_number(options.seed), stream::GREEDS);
-        Self { chance, greeds: BTreeMap::new(), shared: BTreeMap::new(), names: 0 }
+        let rng = Rng::new(Seed::from_number(options.seed), stream::GREEDS);
+        Self { rng, greeds: BTreeMap::new(), shared: BTreeMap::new(), names: 0 }
     }
 
     /// Shared bytes are about to reach a client. Returns whether they stay in the node.
@@ -131,11 +131,11 @@ impl Greedy {
 
     /// Connects to one of the first two nodes, so that greedy clients meet.
     fn connect(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let node = self.chance.index(clients.machines.nodes.len().min(2));
+        let node = self.rng.index(clients.machines.nodes.len().min(2));
         if !clients.machines.nodes[node].up {
             return;
         }
-        let greed = GREEDS[self.chance.index(GREEDS.len())];
+        let greed = GREEDS[self.rng.index(GREEDS.len())];
         self.greeds.insert(client, greed);
         clients.open_unchecked(client, (node, clients.connections[client].thread));
         clients.send_unchecked(client, &[b"SELECT", KEYSPACE], false);

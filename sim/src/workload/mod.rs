@@ -1,7 +1,6 @@
 //! The workloads. Each is a struct with the state of its clients. See "Extend it" in the README.
 
 mod admins;
-mod answers;
 mod backups;
 mod balanced;
 pub(crate) mod crossing;
@@ -14,6 +13,7 @@ mod notices;
 pub(crate) mod observers;
 mod per_client;
 pub(crate) mod queues;
+mod replies;
 mod searches;
 pub(crate) mod subscribers;
 mod timers;

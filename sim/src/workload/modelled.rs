@@ -1,24 +1,24 @@
 //! Clients that send commands of the whole command table, in keyspaces of their own. `AsModelled`
-//! compares their answers and their keys with a model.
+//! compares their replies and their keys with a model.
 
 use std::convert::Infallible;
 
 use driftless_core::command::Spec;
 use driftless_core::command::spec::flag;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use crate::connections::Clients;
 use crate::connections::client::Pending;
 use crate::draw::stream;
 use crate::generate::{Command, Generator, KEYSPACES};
-use crate::machines::chances::Indices as _;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::options::Options;
-use crate::queue::MS;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
 /// A script may loop until its step limit, if that is no higher than this.
-pub(super) const MOST_STEPS: u64 = 100_000;
+pub(super) const MAX_STEPS: u64 = 100_000;
 
 /// The limit of results that the rule `outgrowing` oversteps.
 const TIGHT_RESULTS: usize = 64 << 10;
@@ -35,7 +35,7 @@ pub(crate) struct Modelled {
     /// The clients that only use queues. The first one feeds them, and the others block.
     of_queues: Vec<usize>,
     /// Chooses the commands that wait inside transactions.
-    parking: Chance,
+    parking: Rng,
     /// The number of users that transactions have created and removed.
     guests: u64,
 }
@@ -72,12 +72,12 @@ impl Workload for Modelled {
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         let now = clients.machines.now;
         let state = &clients.connections[client];
-        let mut pause = clients.machines.chances.workload.between(1, 150) * MS;
+        let mut pause = clients.machines.rngs.workload.between(1, 150) * MS;
         if let Some(since) = state.oldest_pending() {
             // Such a client may block without a timeout.
             let leaves = self.of_queues.contains(&client)
                 && (clients.machines.settling || now >= since + 1_200 * MS);
-            if leaves || now >= since + clients.options.workload.patience {
+            if leaves || now >= since + clients.options.workload.timeout {
                 clients.disconnect_client(client);
             }
         } else if clients.machines.settling {
@@ -107,43 +107,42 @@ impl Workload for Modelled {
 
 impl Modelled {
     pub(crate) fn new(options: &Options) -> Self {
-        let mut chance =
-            Chance::new(Seed::from_number(options.seed), stream::MIXED_COMMANDS + 1_000);
+        let mut rng = Rng::new(Seed::from_number(options.seed), stream::MIXED_COMMANDS + 1_000);
         let workload = &options.workload;
         let admits = |spec: &Spec| match spec.name {
             "flushall" => workload.mixed_commands,
             // A node with subscribers stays in contact with all nodes, so they never fall silent.
             _ => !spec.has(flag::PUBSUB) || options.nodes <= options.limits.mesh_nodes,
         };
-        let chance = &mut chance;
-        let mut generator = Generator::new(chance, admits);
+        let rng = &mut rng;
+        let mut generator = Generator::new(rng, admits);
         if workload.documents {
             generator.add_documents(admits);
         }
         generator.meets_0_7 = options.may_have_level_16();
         generator.goes_on = workload.goes_on;
         generator.crosses = workload.crossing > 0;
-        generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
-        let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));
-        let users = (0..if chance.chance(1, 3) { 8 } else { 0 }).map(|number| {
+        generator.add_bodies(rng, options.limits.script_steps <= MAX_STEPS);
+        let awaiting = rng.chance(1, 2).then(|| generator.add_queues(rng));
+        let users = (0..if rng.chance(1, 3) { 8 } else { 0 }).map(|number| {
             let head = ["ACL", "SETUSER", &format!("m{number}"), "reset", "on", "nopass"];
             let rule = if workload.search { "searching_user" } else { "user" };
-            [head.map(Vec::from).to_vec(), generator.of_rule(rule, chance, 0)].concat()
+            [head.map(Vec::from).to_vec(), generator.of_rule(rule, rng, 0)].concat()
         });
         let users = users.collect();
         let stages = PerClient::default();
         let of_queues = Vec::new();
-        let parking = Chance::new(Seed::from_number(options.seed), stream::PARKING);
+        let parking = Rng::new(Seed::from_number(options.seed), stream::PARKING);
         Self { generator, stages, users, awaiting, of_queues, parking, guests: 0 }
     }
 
     /// A client in cluster mode stays with the node that MOVED has named, unless that is gone.
     fn connect_modelled(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.workload;
-        let other = chance.up_to(clients.machines.nodes.len() as u64 - 1);
-        let keyspace = chance.chance(1, 6);
+        let rng = &mut clients.machines.rngs.workload;
+        let other = rng.up_to(clients.machines.nodes.len() as u64 - 1);
+        let keyspace = rng.chance(1, 6);
         let is_reset = self.stages[client] == Some(Stage::Reset);
-        let stays = is_reset || clients.connections[client].in_cluster_mode && chance.chance(3, 4);
+        let stays = is_reset || clients.connections[client].in_cluster_mode && rng.chance(3, 4);
         let node = if stays { clients.connections[client].node } else { other as usize };
         if !is_reset {
             clients.disconnect_client(client);
@@ -159,33 +158,33 @@ impl Modelled {
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let is_in_rush = clients.is_in_rush();
         let generator = &self.generator;
-        let chance = &mut clients.machines.chances.workload;
+        let rng = &mut clients.machines.rngs.workload;
         let node = clients.connections[client].node;
         let now = clients.machines.nodes[node].clock.read(clients.machines.now).wall.0;
-        let commands = if !self.users.is_empty() && chance.chance(1, 6) {
-            let define = &self.users[chance.index(self.users.len())];
+        let commands = if !self.users.is_empty() && rng.chance(1, 6) {
+            let define = &self.users[rng.index(self.users.len())];
             let log_in = |name: &[u8]| vec!["AUTH".into(), name.to_vec(), "any".into()];
             let dry_run = vec!["ACL".into(), "DRYRUN".into(), define[2].clone()];
-            let tried = if clients.options.workload.search && chance.chance(1, 2) {
-                generator.of_rule("on_index", chance, now)
+            let tried = if clients.options.workload.search && rng.chance(1, 2) {
+                generator.of_rule("on_index", rng, now)
             } else {
-                generator.on_keys(chance, now)
+                generator.on_keys(rng, now)
             };
             let dry_run = [dry_run, tried].concat();
             vec![log_in(b"default"), define.clone(), dry_run, log_in(&define[2])]
         } else if self.of_queues.first() == Some(&client) {
-            if chance.chance(1, 2) { generator.feed(chance, now) } else { Vec::new() }
+            if rng.chance(1, 2) { generator.feed(rng, now) } else { Vec::new() }
         } else if let Some(rule) = self.awaiting.filter(|_| self.of_queues.contains(&client)) {
-            commands_in(&generator.of_rule(rule, chance, now))
-        } else if is_in_rush && chance.chance(1, 8) {
+            commands_in(&generator.of_rule(rule, rng, now))
+        } else if is_in_rush && rng.chance(1, 8) {
             // It conflicts with all other commands, and bursts have it too rarely to hit a window.
             vec![vec!["FLUSHDB".into()]]
-        } else if generator.goes_on && chance.chance(1, 16) {
+        } else if generator.goes_on && rng.chance(1, 16) {
             let is_tight = clients.options.limits.result_bytes == TIGHT_RESULTS;
-            let rule = if is_tight && chance.chance(1, 2) { "outgrowing" } else { "going_on" };
-            commands_in(&generator.of_rule(rule, chance, now))
+            let rule = if is_tight && rng.chance(1, 2) { "outgrowing" } else { "going_on" };
+            commands_in(&generator.of_rule(rule, rng, now))
         } else {
-            let mut burst = generator.burst(chance, now);
+            let mut burst = generator.burst(rng, now);
             self.add_parking(&mut burst.commands, clients.options);
             if burst.is_last {
                 let quits = burst.commands.iter().any(|it| it[0].eq_ignore_ascii_case(b"QUIT"));
@@ -203,20 +202,20 @@ impl Modelled {
     /// Puts commands that wait at their engine into some transactions. The reply to the command
     /// behind such a one shows whether it has waited too.
     fn add_parking(&mut self, commands: &mut Vec<Command>, options: &Options) {
-        let chance = &mut self.parking;
+        let rng = &mut self.parking;
         let end = commands.iter().position(|command| command[0] == b"EXEC");
-        let Some(end) = end.filter(|_| chance.chance(1, 4)) else { return };
+        let Some(end) = end.filter(|_| rng.chance(1, 4)) else { return };
         let has_users = !self.users.is_empty();
-        let line = match chance.up_to(2) {
+        let line = match rng.up_to(2) {
             0 if has_users && !options.may_lose_writes() => {
                 self.guests += 1;
                 format!("ACL SETUSER guest{0} on >any , ACL DELUSER guest{0}", self.guests)
             }
-            1 if has_users => format!("AUTH m{} any , ACL WHOAMI", chance.index(self.users.len())),
+            1 if has_users => format!("AUTH m{} any , ACL WHOAMI", rng.index(self.users.len())),
             _ => String::new(),
         };
         let mut words = if line.is_empty() {
-            self.generator.of_rule("parking", chance, 0)
+            self.generator.of_rule("parking", rng, 0)
         } else {
             line.split(' ').map(Vec::from).collect()
         };
@@ -225,23 +224,23 @@ impl Modelled {
             *words.last_mut().expect("it has a timeout") = "1".into();
         }
         let start = commands[..end].iter().rposition(|command| command[0] == b"MULTI");
-        let at = chance.between(start.expect("EXEC ends a transaction") as u64 + 1, end as u64);
+        let at = rng.between(start.expect("EXEC ends a transaction") as u64 + 1, end as u64);
         commands.splice(at as usize..at as usize, commands_in(&words));
     }
 
-    /// The generator learns from the answers to these clients.
-    pub(crate) fn hear(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
+    /// The generator learns from the replies to these clients.
+    pub(crate) fn hear(&mut self, client: usize, pending: &Pending, reply: &[u8]) {
         if let (Some(stage), Some(words)) = (&mut self.stages[client], &pending.sent.words) {
-            self.generator.hear(words, answer);
-            if *stage == Stage::New && answer == b"+OK\r\n" {
+            self.generator.hear(words, reply);
+            if *stage == Stage::New && reply == b"+OK\r\n" {
                 *stage = Stage::Ready;
-            } else if *stage != Stage::Spent && answer == b"+RESET\r\n" {
+            } else if *stage != Stage::Spent && reply == b"+RESET\r\n" {
                 *stage = Stage::Reset;
             }
         }
     }
 
-    /// Whether such a client has got the answer to its last command. More may follow, such as the
+    /// Whether such a client has got the reply to its last command. More may follow, such as the
     /// lines of MONITOR.
     pub(super) fn is_spent(&self, client: usize, clients: &Clients<'_>) -> bool {
         self.stages[client] == Some(Stage::Spent) && !clients.connections.waits(client)

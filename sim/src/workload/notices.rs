@@ -44,9 +44,9 @@ impl Workload for Notices {
     }
 
     /// Remembers the slots of a notice, and checks `MOVED`. Returns whether it is a notice.
-    fn take_push(&mut self, client: usize, answer: &[u8], clients: &mut Clients<'_>) -> bool {
+    fn take_push(&mut self, client: usize, reply: &[u8], clients: &mut Clients<'_>) -> bool {
         let named = self.ranges[client].as_mut().expect("it wants them");
-        let text = String::from_utf8_lossy(answer);
+        let text = String::from_utf8_lossy(reply);
         if let Some(rest) = text.strip_prefix("-MOVED ") {
             let slot = rest.split(' ').next().and_then(|slot| slot.parse::<u16>().ok());
             if slot.is_some_and(|slot| named.iter().any(|[a, b]| (*a..=*b).contains(&slot))) {
@@ -60,12 +60,12 @@ impl Workload for Notices {
             let ranges = text.split(['\r', '\n', ',']).filter_map(|it| it.split_once('-'));
             named.extend(ranges.filter_map(|(a, b)| Some([a.parse().ok()?, b.parse().ok()?])));
         }
-        answer.starts_with(b">")
+        reply.starts_with(b">")
     }
 }
 
 /// Reads one of a few keys, whichever node leads it.
 fn read_any_slot(client: usize, clients: &mut Clients<'_>) {
-    let key = format!("slot{}", clients.machines.chances.channels.up_to(2));
+    let key = format!("slot{}", clients.machines.rngs.channels.up_to(2));
     clients.send_untagged(client, &[b"EXISTS", key.as_bytes()]);
 }

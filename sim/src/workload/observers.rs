@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use driftless_core::command::Spec;
 use driftless_core::command::spec::flag;
 use driftless_core::resp::{Value, decode};
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{Key, Keyspace};
 
 use crate::check::as_modelled::observers::{Cache, MARKER};
@@ -15,12 +15,12 @@ use crate::check::{Moment, cache_is_fresh, heard};
 use crate::connections::client::role;
 use crate::connections::{Clients, Connections};
 use crate::coverage::Situation;
+use crate::coverage::excuse::Excuse;
 use crate::draw::{pick, stream};
-use crate::excuse::Excuse;
 use crate::generate::{Command, Generator, KEYSPACES, spec_of};
-use crate::machines::chances::Indices as _;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::options::Options;
-use crate::queue::MS;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
 
@@ -110,14 +110,14 @@ impl Workload for Observers {
         } else {
             match self.state(client).task {
                 Task::Tracks(mode) => self.use_cache(client, mode, clients),
-                Task::Subscribes if clients.machines.chances.caches.chance(1, 20) => {
+                Task::Subscribes if clients.machines.rngs.caches.chance(1, 20) => {
                     choose_classes(client, clients);
                 }
                 Task::Subscribes => {}
                 Task::Marks => self.mark(client, clients),
             }
         }
-        let pause = clients.machines.chances.caches.between(1, 80) * MS;
+        let pause = clients.machines.rngs.caches.between(1, 80) * MS;
         clients.act_after(client, pause);
     }
 
@@ -210,11 +210,10 @@ impl Workload for Observers {
 impl Observers {
     pub(crate) fn new(options: &Options) -> Self {
         // With the same numbers as the modelled clients, it chooses the same types of keys.
-        let chance =
-            &mut Chance::new(Seed::from_number(options.seed), stream::MIXED_COMMANDS + 1_000);
+        let rng = &mut Rng::new(Seed::from_number(options.seed), stream::MIXED_COMMANDS + 1_000);
         let generator = (options.workload.caches > 0).then(|| {
             let admits = |spec: &Spec| !spec.keys.is_empty() && !spec.has(flag::BLOCKING);
-            let mut generator = Generator::new(chance, admits);
+            let mut generator = Generator::new(rng, admits);
             if options.workload.documents {
                 generator.add_documents(admits);
             }
@@ -231,17 +230,17 @@ impl Observers {
     fn connect(&mut self, client: usize, clients: &mut Clients<'_>) {
         clients.disconnect_client(client);
         let state = self.state(client);
-        let chance = &mut clients.machines.chances.caches;
-        let node = chance.index(clients.machines.nodes.len());
+        let rng = &mut clients.machines.rngs.caches;
+        let node = rng.index(clients.machines.nodes.len());
         let select = format!("SELECT {}", KEYSPACES[0]);
         let setup = match &mut state.task {
             Task::Tracks(mode) => {
-                *mode = pick(chance, &MODES);
-                clients.connections[client].read_only = chance.chance(1, 4);
+                *mode = pick(rng, &MODES);
+                clients.connections[client].read_only = rng.chance(1, 4);
                 vec![select, "HELLO 3".into(), format!("CLIENT TRACKING ON {}", mode.join(" "))]
             }
             Task::Subscribes => {
-                let kind = pick(chance, &["space", "event"]);
+                let kind = pick(rng, &["space", "event"]);
                 let [first, second] = KEYSPACES;
                 vec!["HELLO 3".into(), format!("PSUBSCRIBE __key{kind}@[{first}{second}]__:*")]
             }
@@ -266,13 +265,13 @@ impl Observers {
         if (now / MS).is_multiple_of(4) {
             clients.send_unrecorded(client, &[b"PING"], Meaning::Pong { sent: Moment(now) });
         }
-        for _ in 0..=clients.machines.chances.caches.up_to(3) {
-            let chance = &mut clients.machines.chances.caches;
+        for _ in 0..=clients.machines.rngs.caches.up_to(3) {
+            let rng = &mut clients.machines.rngs.caches;
             let mut command =
-                self.generator.as_ref().expect("clients track").on_keys(chance, unix_millis);
+                self.generator.as_ref().expect("clients track").on_keys(rng, unix_millis);
             // More tags than the modelled clients prefer let a pipeline span partitions.
-            let tag = pick(chance, &TAGS);
-            let in_transaction = chance.chance(1, 4);
+            let tag = pick(rng, &TAGS);
+            let in_transaction = rng.chance(1, 4);
             for key in command.iter_mut().filter(|word| word.starts_with(b"{a}")) {
                 key[..tag.len()].copy_from_slice(tag.as_bytes());
             }
@@ -305,10 +304,10 @@ impl Observers {
     /// Writes a marker. Under LRU and LFU, it also writes a hot or a cold key, or reads hot ones.
     fn mark(&mut self, client: usize, clients: &mut Clients<'_>) {
         self.keys += 1;
-        let chance = &mut clients.machines.chances.caches;
-        let marker = format!("{}{MARKER}{}", pick(chance, &TAGS), self.keys);
-        let choice = chance.up_to(11);
-        if chance.chance(1, 2) {
+        let rng = &mut clients.machines.rngs.caches;
+        let marker = format!("{}{MARKER}{}", pick(rng, &TAGS), self.keys);
+        let choice = rng.up_to(11);
+        if rng.chance(1, 2) {
             clients.send_untagged(client, &words_of(&format!("SET {marker} 1")));
             clients.send_untagged(client, &words_of(&format!("DEL {marker}")));
         }
@@ -349,10 +348,10 @@ pub(crate) fn check_cache(client: usize, clients: &mut Clients<'_>) {
 
 /// Markers need the class `$`, and the subscribers of channels need `Es`.
 fn choose_classes(client: usize, clients: &mut Clients<'_>) {
-    let chance = &mut clients.machines.chances.caches;
+    let rng = &mut clients.machines.rngs.caches;
     let has_documents = clients.options.workload.documents;
     let all = "AAglhzxetn".chars().chain(has_documents.then_some('d'));
-    let letters: String = all.filter(|_| chance.chance(1, 2)).collect();
+    let letters: String = all.filter(|_| rng.chance(1, 2)).collect();
     clients.send_untagged(
         client,
         &words_of(&format!("CONFIG SET notify-keyspace-events KE$s{letters}")),

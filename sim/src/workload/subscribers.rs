@@ -6,11 +6,11 @@ use crate::check::strictly_serializable::step::place_of;
 use crate::check::{Moment, heard};
 use crate::connections::Clients;
 use crate::coverage::Situation;
-use crate::machines::chances::Indices as _;
-use crate::queue::MS;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use crate::workload::mixed::collections::TAG;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::other_commands::OnReply;
 
 pub(crate) const CHANNELS: [&str; 3] = ["c0", "c1", "c2"];
 /// The channels and patterns that clients subscribe to.
@@ -45,20 +45,20 @@ impl Workload for Subscribers {
         &mut self,
         client: usize,
         Subscribed(name, joined): Subscribed,
-        answer: &[u8],
+        reply: &[u8],
         clients: &mut Clients<'_>,
     ) {
-        if !answer.starts_with(b"-") {
+        if !reply.starts_with(b"-") {
             clients.connections.heard.confirmed(Moment(clients.machines.now), client, name, joined);
         }
     }
 
-    /// Handles an answer that is a message in a channel. Returns whether it is one.
-    fn take_push(&mut self, client: usize, answer: &[u8], clients: &mut Clients<'_>) -> bool {
+    /// Handles a reply that is a message in a channel. Returns whether it is one.
+    fn take_push(&mut self, client: usize, reply: &[u8], clients: &mut Clients<'_>) -> bool {
         if !clients.connections[client].listens {
             return false;
         }
-        let Ok(Some((Value::Array(parts), _))) = decode(answer) else { return false };
+        let Ok(Some((Value::Array(parts), _))) = decode(reply) else { return false };
         let text = |part| match part {
             Value::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
             _ => String::new(),
@@ -97,11 +97,11 @@ impl Workload for Subscribers {
 /// Subscribes to a name, or unsubscribes. That is rare, so that many subscriptions begin while
 /// there are faults, and last until the end.
 fn change_subscriptions(client: usize, clients: &mut Clients<'_>) {
-    let chance = &mut clients.machines.chances.channels;
-    if !chance.chance(1, 12) {
+    let rng = &mut clients.machines.rngs.channels;
+    if !rng.chance(1, 12) {
         return;
     }
-    let name = NAMES[chance.index(NAMES.len())];
+    let name = NAMES[rng.index(NAMES.len())];
     let joins = !clients.connections.heard.has_subscribed(client, name);
     let word: &[u8] = match (joins, name.ends_with('*')) {
         (true, true) => b"PSUBSCRIBE",
@@ -119,10 +119,10 @@ fn change_subscriptions(client: usize, clients: &mut Clients<'_>) {
 
 /// An ordinary client publishes a message, or changes a key with the same effect.
 pub(super) fn publish(client: usize, clients: &mut Clients<'_>) {
-    if !clients.options.workload.mixed_commands && clients.machines.chances.channels.chance(1, 3) {
+    if !clients.options.workload.mixed_commands && clients.machines.rngs.channels.chance(1, 3) {
         return cause_event(client, clients);
     }
-    let first = clients.machines.chances.channels.up_to(2) as usize;
+    let first = clients.machines.rngs.channels.up_to(2) as usize;
     // Some clients pipeline messages for all channels.
     let is_pipeline = clients.connections.heard.next_number() % 5 == 4;
     let count = if is_pipeline { CHANNELS.len() } else { 1 };
@@ -132,10 +132,10 @@ pub(super) fn publish(client: usize, clients: &mut Clients<'_>) {
 }
 
 /// The command that has caused a message is answered.
-pub(super) fn answered(client: usize, number: usize, answer: &[u8], clients: &mut Clients<'_>) {
+pub(super) fn replied(client: usize, number: usize, reply: &[u8], clients: &mut Clients<'_>) {
     let heard = &mut clients.connections.heard;
-    heard.answered(Moment(clients.machines.now), number);
-    if let Ok(Some((Value::Integer(count), _))) = decode(answer)
+    heard.replied(Moment(clients.machines.now), number);
+    if let Ok(Some((Value::Integer(count), _))) = decode(reply)
         && clients.connections.has_receipts
     {
         heard.counted(number, client, count.unsigned_abs() as usize);
@@ -148,24 +148,24 @@ fn publish_in(channel: &'static str, client: usize, clients: &mut Clients<'_>) {
         clients.connections.heard.published(Moment(clients.machines.now), channel, partition);
     let text = number.to_string();
     let parts: [&[u8]; 3] = [b"PUBLISH", channel.as_bytes(), text.as_bytes()];
-    clients.send_unrecorded(client, &parts, OnAnswer::Published(number));
+    clients.send_unrecorded(client, &parts, OnReply::Published(number));
 }
 
 /// Creates a key, once the setting asks for events.
 fn cause_event(client: usize, clients: &mut Clients<'_>) {
     if clients.connections.heard.events_since(clients.checkers.losses()).is_none() {
         let parts: [&[u8]; 4] = [b"CONFIG", b"SET", b"notify-keyspace-events", b"Es"];
-        return clients.send_unrecorded(client, &parts, OnAnswer::EventsBegun);
+        return clients.send_unrecorded(client, &parts, OnReply::EventsBegun);
     }
     let key = format!("{EVENT_KEY}{}", clients.connections.heard.next_number());
     let partition = clients.machines.partitioning().partition_of(key.as_bytes());
     let number =
         clients.connections.heard.published(Moment(clients.machines.now), EVENTS, partition);
     let parts: [&[u8]; 3] = [b"SADD", key.as_bytes(), b"x"];
-    clients.send_unrecorded(client, &parts, OnAnswer::Published(number));
+    clients.send_unrecorded(client, &parts, OnReply::Published(number));
 }
 
-/// A listening client acts. It keeps its connection, unless an answer takes too long.
+/// A listening client acts. It keeps its connection, unless a reply takes too long.
 pub(super) fn listen(
     workload: &mut impl Workload,
     client: usize,
@@ -180,11 +180,11 @@ pub(super) fn listen(
     } else if clients.connections.connection(client).is_some() {
         send(client, clients);
     } else if machines.now >= machines.quiet_until {
-        let node = machines.chances.channels.index(machines.nodes.len());
+        let node = machines.rngs.channels.index(machines.nodes.len());
         if machines.nodes[node].takes_clients() && clients.open(client, node) {
             workload.connected(client, clients);
         }
     }
-    let pause = clients.machines.chances.channels.between(1, 200) * MS;
+    let pause = clients.machines.rngs.channels.between(1, 200) * MS;
     clients.act_after(client, pause);
 }

@@ -7,11 +7,11 @@ use crate::check::timers::{Expiry, MISSING, Timer};
 use crate::check::{Moment, Reply, token};
 use crate::connections::Clients;
 use crate::connections::client::role;
-use crate::connections::reply::{self, Answer};
-use crate::excuse::Excuse;
-use crate::machines::chances::Indices as _;
-use crate::queue::MS;
-use crate::rare::Rare;
+use crate::connections::reply::{self, Parsed};
+use crate::coverage::excuse::Excuse;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use crate::workload::mixed::other_commands::send_wait;
 
@@ -66,10 +66,10 @@ impl Workload for Timers {
     }
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.workload;
-        let pause = chance.between(1, 250) * MS;
-        let dice = chance.up_to(11);
-        let node = chance.index(clients.machines.nodes.len());
+        let rng = &mut clients.machines.rngs.workload;
+        let pause = rng.between(1, 250) * MS;
+        let dice = rng.up_to(11);
+        let node = rng.index(clients.machines.nodes.len());
         if let Some(since) = clients.connections[client].oldest_pending() {
             clients.time_out(client, since);
         } else if clients.machines.settling {
@@ -91,8 +91,8 @@ impl Workload for Timers {
 
     fn replied(&mut self, client: usize, tag: Awaited, reply: &[u8], clients: &mut Clients<'_>) {
         let replies = match reply::take(reply) {
-            Ok((Answer::One(reply), ..)) => vec![reply],
-            Ok((Answer::Many(replies), ..)) => replies,
+            Ok((Parsed::One(reply), ..)) => vec![reply],
+            Ok((Parsed::Many(replies), ..)) => replies,
             Err(_) => unreachable!("workloads get only whole replies"),
         };
         match tag {
@@ -119,15 +119,15 @@ impl Timers {
         clients.connections.tokens += if form == Form::Plain { 1 } else { 2 };
         let node = &clients.machines.nodes[clients.connections[client].node];
         let now = node.clock.read(clients.machines.now).wall.0.cast_signed();
-        let chance = &mut clients.machines.chances.workload;
-        let ttl = chance.between(20, 2_000).cast_signed();
-        let waits = chance.chance(1, 2);
-        let (expiry, option) = if chance.chance(1, 3) {
+        let rng = &mut clients.machines.rngs.workload;
+        let ttl = rng.between(20, 2_000).cast_signed();
+        let waits = rng.chance(1, 2);
+        let (expiry, option) = if rng.chance(1, 3) {
             (Expiry::AtUnixTime(now + ttl), format!("PXAT {}", now + ttl))
         } else {
             (Expiry::After(ttl), format!("PX {ttl}"))
         };
-        let are_apart = chance.chance(3, 4) && may_cross(clients) && form != Form::Plain;
+        let are_apart = rng.chance(3, 4) && may_cross(clients) && form != Form::Plain;
         let key = |token| {
             let name = format!("{{timer{}}}{token}", if are_apart { token } else { first });
             let home = clients.machines.partitioning().partition_of(name.as_bytes());
@@ -231,7 +231,7 @@ fn may_cross(clients: &Clients<'_>) -> bool {
 
 fn draw_form(clients: &mut Clients<'_>) -> Form {
     let has_scripts = clients.options.workload.scripts > 0 || may_cross(clients);
-    match clients.machines.chances.workload.index(5) {
+    match clients.machines.rngs.workload.index(5) {
         0 => Form::Plain,
         declared_keys @ (1 | 2) if has_scripts => Form::Script { declared_keys },
         _ => Form::Multi,

@@ -16,7 +16,7 @@ use driftless_core::ids::Key;
 use driftless_core::ring::Ack;
 
 use crate::check::names::ACK_IS_TRUE;
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -88,7 +88,8 @@ impl World {
     fn judge_appends(&mut self, probe: &Probe) {
         let nodes = 0..self.machines.nodes.len();
         let mut engines = nodes.clone().flat_map(|node| self.machines.engines_at(node));
-        let may_evict = engines.any(|it| it.room().is_some_and(|room| room.memory < u64::MAX));
+        let may_evict =
+            engines.any(|it| it.headroom().is_some_and(|headroom| headroom.memory < u64::MAX));
         drop(engines);
         let clients: Vec<_> = nodes.filter_map(|node| self.prober(node, probe.keyspace)).collect();
         let mut lengths = BTreeSet::new();
@@ -109,10 +110,10 @@ impl World {
             return;
         }
         self.pause(node);
-        self.take_answer(probe.client);
+        self.take_reply(probe.client);
         self.send_words(probe.client, &["SET", &probe.tag, "stalled"]);
         self.run_until(self.now() + STALL);
-        if self.take_answer(probe.client).is_some_and(|reply| reply == "OK") {
+        if self.take_reply(probe.client).is_some_and(|reply| reply == "OK") {
             let what = format!("a write is acknowledged without node {}, which stalls", node + 1);
             self.report_violation(ACK_IS_TRUE, what);
         }

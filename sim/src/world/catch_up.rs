@@ -1,15 +1,15 @@
 //! Lets a replica catch up under steady writes, for [`crate::check::catches_up`].
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{NodeId, PartitionId};
 
 use crate::check::catches_up;
-use crate::disk::Damage;
+use crate::coverage::rare::Rare;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
-use crate::network::Links;
-use crate::queue::{MS, SECOND, Time};
-use crate::rare::Rare;
+use crate::hardware::disk::Damage;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::trace::{Kind, Party, tell};
 use crate::workload::padded;
 use crate::world::World;
@@ -44,7 +44,7 @@ struct Trial {
     /// The time between two writes.
     every: Time,
     written: u64,
-    /// The room on each disk.
+    /// The headroom on each disk.
     disk: u64,
 }
 
@@ -53,10 +53,10 @@ pub(super) fn check_catch_up(world: &mut World) {
     if !world.options.has_slow_links() {
         return;
     }
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::CATCH_UP);
+    let rng = &mut Rng::new(Seed::from_number(world.options.seed), stream::CATCH_UP);
     let voters = world.machines.rings.newest().row(world.machines.partitioning().first()).voters();
-    let node = voters[chance.index(voters.len())].0 as usize - 1;
-    world.catch_up(node, [Absence::Short, Absence::Long, Absence::Wipe][chance.index(3)]);
+    let node = voters[rng.index(voters.len())].0 as usize - 1;
+    world.catch_up(node, [Absence::Short, Absence::Long, Absence::Wipe][rng.index(3)]);
 }
 
 impl World {
@@ -127,10 +127,10 @@ impl Trial {
         }
         let copies = world.copies_of_good_files().saturating_sub(copies);
         let held = self.partitions(world).len() as u64;
-        let most = if absence == Absence::Short { 0 } else { held };
+        let max = if absence == Absence::Short { 0 } else { held };
         Rare::CaughtUpByCopy.count_if(copies > 0);
-        if copies > most {
-            return Err(format!("node {name} gets too many copies; {copies} instead of {most}"));
+        if copies > max {
+            return Err(format!("node {name} gets too many copies; {copies} instead of {max}"));
         }
         Ok(())
     }
@@ -165,21 +165,21 @@ impl Trial {
             let width = self.value_bytes as usize;
             let key = format!("steady{}", self.written % self.keys);
             self.written += 1;
-            world.take_answer(self.client);
+            world.take_reply(self.client);
             world.send_words(self.client, &["SET", &key, &padded(self.written, width)]);
-            let patience = 2 * world.options.timing.patience.0;
-            world.run_while(sent + patience, |world| !world.waits(self.client));
-            let answer = world.last_answer(self.client);
-            if answer.as_deref() != Some("OK") {
-                return Err(format!("a write fails while a node catches up; it gets {answer:?}"));
+            let timeout = 2 * world.options.timing.request_timeout.0;
+            world.run_while(sent + timeout, |world| !world.waits(self.client));
+            let reply = world.last_reply(self.client);
+            if reply.as_deref() != Some("OK") {
+                return Err(format!("a write fails while a node catches up; it gets {reply:?}"));
             }
             world.run_until(sent + self.every);
-            (0..world.options.nodes).try_for_each(|node| self.check_room(world, node))?;
+            (0..world.options.nodes).try_for_each(|node| self.check_headroom(world, node))?;
         }
         Ok(())
     }
 
-    fn check_room(&self, world: &World, node: usize) -> Result<(), String> {
+    fn check_headroom(&self, world: &World, node: usize) -> Result<(), String> {
         let name = node + 1;
         let limits = &world.options.limits;
         let threads = world.machines.nodes[node].threads.iter();
@@ -188,9 +188,9 @@ impl Trial {
             return Err(format!("the files of node {name} outgrow its disk; {files} bytes"));
         }
         // A follower may also hold a window that it has not applied.
-        let most = (2 * limits.log_bytes + limits.peer_bytes / 4) as u64;
+        let max = (2 * limits.log_bytes + limits.peer_bytes / 4) as u64;
         let views = world.partitions().filter_map(|id| world.machines.view(node, id));
-        match views.map(|view| view.log_bytes).find(|bytes| *bytes > most) {
+        match views.map(|view| view.log_bytes).find(|bytes| *bytes > max) {
             Some(bytes) => Err(format!("the log piles up in node {name}; {bytes} bytes")),
             None => Ok(()),
         }

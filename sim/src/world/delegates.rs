@@ -1,13 +1,13 @@
 //! The methods of the world that one of its parts carries out.
 
 use driftless_core::PartitionId;
-use driftless_core::room::Policy;
+use driftless_core::headroom::Policy;
 
 use crate::connections::Clients;
-use crate::disk::Damage;
+use crate::hardware::disk::Damage;
+use crate::hardware::network::Links;
+use crate::hardware::queue::Time;
 use crate::nemesis::action::Action;
-use crate::network::Links;
-use crate::queue::Time;
 use crate::world::World;
 
 impl World {
@@ -26,14 +26,14 @@ impl World {
         self.connections.connection(client)
     }
 
-    /// Whether a client waits for an answer.
+    /// Whether a client waits for a reply.
     pub(crate) fn waits(&self, client: usize) -> bool {
         self.connections.waits(client)
     }
 
-    /// Takes the last answer to a client.
-    pub(crate) fn take_answer(&mut self, client: usize) -> Option<String> {
-        self.connections.take_answer(client)
+    /// Takes the last reply to a client.
+    pub(crate) fn take_reply(&mut self, client: usize) -> Option<String> {
+        self.connections.take_reply(client)
     }
 
     /// From its next connection on, a client of a scenario uses cluster mode.
@@ -89,8 +89,8 @@ impl World {
         context!(self).report_violation(checker, what);
     }
 
-    pub(crate) fn show_no_answer(&mut self, client: usize) {
-        clients!(self).show_no_answer(client);
+    pub(crate) fn show_no_reply(&mut self, client: usize) {
+        clients!(self).show_no_reply(client);
     }
 
     /// Gives a process the right settings from its next start on.

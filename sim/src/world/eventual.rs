@@ -1,7 +1,7 @@
 //! Eventual partitions: what their checkers get to see.
 
 use driftless_core::engine::EventualView;
-use driftless_core::room::Capacity;
+use driftless_core::headroom::Capacity;
 use driftless_core::{Event, Index, Key, NodeId, Outputs, PartitionId, WallTime};
 
 use crate::check::Moment;

@@ -2,14 +2,14 @@
 
 use driftless_core::engine::{Judge, Shortfall};
 use driftless_core::ids::Key;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{Keyspace, PartitionId};
 
 use crate::check::majority_goes_on;
+use crate::coverage::rare::Rare;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
-use crate::queue::{MS, SECOND, Time};
-use crate::rare::Rare;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::trace::{Kind, Party, tell};
 use crate::workload::padded;
 use crate::world::World;
@@ -20,7 +20,7 @@ const KEYS: u64 = 32;
 const VALUE_BYTES: u64 = 2_000;
 const DISK: u64 = 3 * KEYS * VALUE_BYTES;
 /// Larger than the checkpoint of any run.
-const LEAST_SEGMENT: u64 = 8 << 10;
+const MIN_SEGMENT: u64 = 8 << 10;
 /// The time in which all nodes hear of a full disk, and its leaders hand over.
 const NOTICED_WITHIN: Time = 2 * SECOND;
 const LEVEL_WITHIN: Time = 20 * SECOND;
@@ -46,7 +46,7 @@ struct Trial<'w> {
 
 /// Plays a trial in some runs.
 pub(super) fn check_full_disk(world: &mut World) {
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::FULL_DISK);
+    let rng = &mut Rng::new(Seed::from_number(world.options.seed), stream::FULL_DISK);
     let ring = world.machines.rings.newest();
     let voters = ring.row(ring.partitioning().first()).voters();
     let is_possible = voters.len() > 2
@@ -55,9 +55,9 @@ pub(super) fn check_full_disk(world: &mut World) {
         && !world.options.has_slow_links()
         // After a loss of datagrams, `FalseSuspicion` allows no further fault.
         && !world.options.phases.datagram_loss;
-    if is_possible && chance.chance(1, 6) {
-        let node = voters[chance.index(voters.len())].0 as usize - 1;
-        world.fill_disk(node, [Remedy::Space, Remedy::Deletes][chance.index(2)]);
+    if is_possible && rng.chance(1, 6) {
+        let node = voters[rng.index(voters.len())].0 as usize - 1;
+        world.fill_disk(node, [Remedy::Space, Remedy::Deletes][rng.index(2)]);
     }
 }
 
@@ -115,7 +115,7 @@ impl Trial<'_> {
         Rare::WritesPassedFullDisk.count();
         self.holds_rollout_back(&mut judges)?;
         // Deletes help only a disk that has room for the keys that stay.
-        if remedy == Remedy::Deletes && self.has_room_for_copy() && 2 * self.data() < DISK {
+        if remedy == Remedy::Deletes && self.has_headroom_for_copy() && 2 * self.data() < DISK {
             (0..KEYS).try_for_each(|key| self.delete(self.node, key))?;
             Rare::DeletesFreedFullDisk.count();
         } else {
@@ -143,12 +143,12 @@ impl Trial<'_> {
         if self.last_index() > before + KEYS / 2 {
             return Err(format!("the log of node {name} grows, although its disk is full"));
         }
-        let most = self.world.options.limits.log_bytes as u64;
+        let max = self.world.options.limits.log_bytes as u64;
         let leader = self.world.leader(self.partition);
         let log = leader.and_then(|it| self.world.machines.view(it, self.partition));
         // A log that begins after the entries of the full node is kept for another follower.
         let kept = log.filter(|view| view.before.0 <= self.last_index());
-        match kept.filter(|view| view.log_bytes > most.max(2 * VALUE_BYTES)) {
+        match kept.filter(|view| view.log_bytes > max.max(2 * VALUE_BYTES)) {
             Some(view) => Err(format!("the log piles up for a full node; {}", view.log_bytes)),
             None => Ok(()),
         }
@@ -181,17 +181,17 @@ impl Trial<'_> {
     }
 
     /// A leader that spares the full node, although it needs it, still answers in time.
-    fn answers_without_majority(&mut self, leader: usize) -> Result<(), String> {
+    fn replies_without_majority(&mut self, leader: usize) -> Result<(), String> {
         let view = self.world.machines.view(leader, self.partition);
         if view.is_none_or(|view| view.spared().next().is_none()) {
             return Ok(());
         }
         Rare::FullDiskAwaited.count();
         for command in ["DEL", "STRLEN"] {
-            let answer = self.ask(leader, &[command, &self.key(0)]);
-            if answer.parse::<u64>().is_err() && !answer.contains("CLUSTERDOWN") {
+            let reply = self.ask(leader, &[command, &self.key(0)]);
+            if reply.parse::<u64>().is_err() && !reply.contains("CLUSTERDOWN") {
                 return Err(format!(
-                    "{command} gets no fitting answer beside a full disk; {answer:?}"
+                    "{command} gets no fitting answer beside a full disk; {reply:?}"
                 ));
             }
         }
@@ -207,7 +207,7 @@ impl Trial<'_> {
         };
         let others = voters.iter().copied().filter(|it| ![leader, self.node].contains(it));
         let lost: Vec<_> = others.take((voters.len() - 1) / 2).collect();
-        let can_catch_up = self.has_room_for_copy() && self.has_usual_segments();
+        let can_catch_up = self.has_headroom_for_copy() && self.has_usual_segments();
         if !can_catch_up {
             // It now lacks more than a leader sends to a full disk in any case.
             (KEYS..4 * KEYS).try_for_each(|key| self.write(leader, key))?;
@@ -221,7 +221,7 @@ impl Trial<'_> {
         let deleted = if can_catch_up {
             self.delete_when_level(leader, before)
         } else {
-            self.answers_without_majority(leader)
+            self.replies_without_majority(leader)
         };
         for node in lost {
             self.world.start(node);
@@ -265,16 +265,17 @@ impl Trial<'_> {
         }
     }
 
-    /// Whether a write succeeds, far from the end of the patience. `ErrorFits` judges its error.
+    /// Whether a write succeeds, far from the end of the request timeout. `ErrorFits` judges its
+    /// error.
     fn writes_in_time(&mut self, key: u64) -> bool {
-        let until = self.world.now() + self.world.options.timing.patience.0 / 2;
+        let until = self.world.now() + self.world.options.timing.request_timeout.0 / 2;
         self.set(self.node, key) == "OK" && self.world.now() < until
     }
 
     fn write(&mut self, at: usize, key: u64) -> Result<(), String> {
         match self.set(at, key) {
-            answer if answer == "OK" => Ok(()),
-            answer => Err(format!("a write fails, although a majority has room; {answer:?}")),
+            reply if reply == "OK" => Ok(()),
+            reply => Err(format!("a write fails, although a majority has room; {reply:?}")),
         }
     }
 
@@ -285,21 +286,21 @@ impl Trial<'_> {
 
     fn delete(&mut self, at: usize, key: u64) -> Result<(), String> {
         match self.ask(at, &["DEL", &self.key(key)]) {
-            answer if answer.parse::<u8>().is_ok() => Ok(()),
-            answer => Err(format!("a delete fails beside a full disk; {answer:?}")),
+            reply if reply.parse::<u8>().is_ok() => Ok(()),
+            reply => Err(format!("a delete fails beside a full disk; {reply:?}")),
         }
     }
 
     fn ask(&mut self, at: usize, words: &[&str]) -> String {
         let world = &mut *self.world;
         let client = self.client;
-        world.take_answer(client);
+        world.take_reply(client);
         if world.connect(client, at) {
             world.send_words(client, words);
-            let until = world.now() + 2 * world.options.timing.patience.0;
+            let until = world.now() + 2 * world.options.timing.request_timeout.0;
             world.run_while(until, |world| !world.waits(client));
         }
-        world.last_answer(client).unwrap_or_default()
+        world.last_reply(client).unwrap_or_default()
     }
 
     fn key(&self, number: u64) -> String {
@@ -324,11 +325,11 @@ impl Trial<'_> {
     /// leader expects, and it fills the disk.
     fn has_usual_segments(&self) -> bool {
         let config = self.world.machines.engine_config(self.node, 0, &self.world.options);
-        config.limits.segment_bytes >= LEAST_SEGMENT
+        config.limits.segment_bytes >= MIN_SEGMENT
     }
 
     /// The files of a run may be larger than the whole disk of the trial.
-    fn has_room_for_copy(&self) -> bool {
+    fn has_headroom_for_copy(&self) -> bool {
         let threads = self.world.machines.nodes[self.node].threads.iter();
         let files: u64 = threads.map(|thread| thread.disk.recorded_bytes()).sum();
         files + self.data() <= DISK - DISK / 8

@@ -56,17 +56,17 @@ use driftless_core::rng::Seed;
 use crate::check::restraint::LeaderStays;
 use crate::check::{Checkers, Violation};
 use crate::connections::Connections;
+use crate::coverage::tally::Tally;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::hash::TraceHash;
 use crate::machines::Machines;
-use crate::machines::chances::{Actor, Streams};
 use crate::machines::event::SimEvent;
 use crate::machines::findings::Findings;
 use crate::machines::memory_corruption::Corruption;
+use crate::machines::rngs::{Actor, Streams};
 use crate::machines::setup::checkers;
 use crate::nemesis::{Draw, Nemesis};
 use crate::options::Options;
-use crate::queue::{MS, SECOND, Time};
-use crate::tally::Tally;
 use crate::trace::Trace;
 use crate::workload::Workloads;
 use crate::world::faults::effects::Effects;
@@ -181,13 +181,13 @@ impl World {
         self.machines.now = self.machines.now.max(until);
     }
 
-    /// Lets time pass until `done` returns true, at most until `most`. Returns whether it did.
-    pub fn run_while(&mut self, most: Time, mut done: impl FnMut(&Self) -> bool) -> bool {
+    /// Lets time pass until `done` returns true, at most until `max`. Returns whether it did.
+    pub fn run_while(&mut self, max: Time, mut done: impl FnMut(&Self) -> bool) -> bool {
         while !done(self) {
-            if self.machines.now >= most || self.violation().is_some() {
+            if self.machines.now >= max || self.violation().is_some() {
                 return false;
             }
-            let until = (self.machines.now + SECOND / 100).min(most);
+            let until = (self.machines.now + SECOND / 100).min(max);
             self.run_until(until);
         }
         true
@@ -297,7 +297,7 @@ impl World {
         }
     }
 
-    /// Runs one act of an actor. Meanwhile, `Machines::chances` has the numbers of this act.
+    /// Runs one act of an actor. Meanwhile, `Machines::rngs` has the numbers of this act.
     fn act_as(&mut self, actor: Actor, act: impl FnOnce(&mut Self)) {
         let outer = self.machines.begin_act(actor);
         act(self);

@@ -4,14 +4,14 @@ use driftless_core::NodeId;
 
 use crate::check::{Moment, liveness, rings, watch_guarantees};
 use crate::connections::client::role;
-use crate::machines::chances::{Actor, Concern};
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
 use crate::machines::node::Node;
+use crate::machines::rngs::{Actor, Concern};
 use crate::nemesis::Draw;
 use crate::options::Options;
-use crate::queue::{MS, SECOND, Time};
-use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
 use crate::workload::mixed::not_served;
 use crate::workload::queues::waits_until_end;
@@ -46,7 +46,7 @@ use crate::world::undos::undo_last_flush;
 /// How long clients go on after the heal.
 const LAST_COMMANDS: Time = 2 * SECOND;
 /// They stop sooner once they have this many more replies that are no errors.
-const LAST_ANSWERS: u64 = 60;
+const LAST_REPLIES: u64 = 60;
 /// After unfair faults, a run waits no longer than this for leaders.
 const ELECTS_WITHIN: Time = 6 * SECOND;
 
@@ -70,10 +70,10 @@ impl World {
         self.heal();
         end_migration(self);
         restore_disk(self);
-        let enough = self.counts.answers + LAST_ANSWERS;
+        let enough = self.counts.replies + LAST_REPLIES;
         let is_back = |node: &Node| node.up || node.abandoned;
         self.run_while(self.machines.now + LAST_COMMANDS, |world| {
-            world.counts.answers >= enough && world.machines.nodes.iter().all(is_back)
+            world.counts.replies >= enough && world.machines.nodes.iter().all(is_back)
         });
         self.settle();
         if self.findings.is_stuck && self.violation().is_none() {
@@ -116,7 +116,7 @@ impl World {
         });
     }
 
-    /// Lets only the faults happen that are no actions: lost answers, late messages, and limits of
+    /// Lets only the faults happen that are no actions: lost replies, late messages, and limits of
     /// memory and disk that change.
     pub(crate) fn let_background_faults_in(&mut self) {
         self.machines.faulty = true;
@@ -137,7 +137,7 @@ impl World {
         if self.options.phases.broken_links && may_break {
             leave_links_broken(self);
         }
-        self.options.workload.patience = Time::MAX / 2;
+        self.options.workload.timeout = Time::MAX / 2;
         for node in 0..self.machines.nodes.len() {
             if !self.machines.nodes[node].abandoned {
                 self.heal_node(node);
@@ -218,9 +218,9 @@ impl World {
     /// equal.
     pub fn settle(&mut self) {
         self.machines.settling = true;
-        let most = self.options.phases.settle;
+        let max = self.options.phases.settle;
         // A move goes on until its node has noticed it.
-        self.run_while(self.machines.now + most, |world| {
+        self.run_while(self.machines.now + max, |world| {
             world.machines.address_book.are_announced() || world.is_beyond_help()
         });
         let mut detected = self.machines.now + self.machines.all_detected(&self.options);
@@ -229,7 +229,7 @@ impl World {
             detected += self.options.nodes as u64 * self.options.gossip.digest_every.0;
         }
         loop {
-            self.run_while(self.machines.now + most, |world| {
+            self.run_while(self.machines.now + max, |world| {
                 let is_settled =
                     || world.unsettled().is_none() && world.checkers.members_apart().is_none();
                 migrator(world).is_some() || is_settled() || world.is_beyond_help()
@@ -327,8 +327,8 @@ impl World {
         if self.checkers.members_apart().is_some() && self.unsettled().is_none() {
             self.run_while(until, |world| world.checkers.members_apart().is_none());
             // Expired keys are removed by one more entry.
-            let most = self.options.phases.settle;
-            self.run_while(self.machines.now + most, |world| world.unsettled().is_none());
+            let max = self.options.phases.settle;
+            self.run_while(self.machines.now + max, |world| world.unsettled().is_none());
         }
     }
 

@@ -5,8 +5,8 @@ use driftless_core::resp::{Args, ArgsBuffer, Proto, Reply, STRANGER_ARGUMENTS, S
 use driftless_core::ring::Level;
 use driftless_core::{Admission, ClientId, NodeId, Standing, Turn};
 
-use crate::calls::call;
 use crate::check::wire::Wire;
+use crate::coverage::calls::call;
 use crate::hash::{ByteHash, TraceHash};
 use crate::machines::node::Input;
 use crate::machines::releases::Releases;

@@ -3,25 +3,25 @@
 use driftless_core::config::{EngineConfig, Fsync, Timing};
 use driftless_core::ids::Keyspace;
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery, Span};
 
 use crate::check::Moment;
 use crate::check::model::database::indexes::INDEXED;
 use crate::check::within_budget;
-use crate::disk::Cut;
+use crate::coverage::rare::Rare;
 use crate::generate::KEYSPACES;
-use crate::machines::chances::Concern;
+use crate::hardware::disk::Cut;
+use crate::hardware::queue::SECOND;
 use crate::machines::node::Input;
+use crate::machines::rngs::Concern;
 use crate::options::Options;
-use crate::queue::SECOND;
-use crate::rare::Rare;
 use crate::trace::{Kind, Party, Process, tell};
 use crate::world::World;
 
-/// The stream of random numbers for the pieces of files.
-const PIECES: u64 = 2;
+/// The stream of random numbers for the chunks of files.
+const CHUNKS: u64 = 2;
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,10 +99,10 @@ impl World {
         let me = self.options.elastic.member(config.node);
         let mut recovery = Recovery::new(config, (first, me), seed, &listing);
         let mut refused = None;
-        let mut pieces = Chance::new(seed, PIECES);
+        let mut chunks = Rng::new(seed, CHUNKS);
         while let Some(file) = recovery.wants() {
             let content = state.disk.sync_and_read(&mut self.machines.pool, file);
-            if let Err(error) = feed_in_pieces(&content, &mut pieces, &mut recovery) {
+            if let Err(error) = feed_in_chunks(&content, &mut chunks, &mut recovery) {
                 refused = Some(error);
                 break;
             }
@@ -232,10 +232,10 @@ impl World {
         if keeps_unsynced {
             context!(self).check_power_cut(node);
         }
-        let chance = self.machines.streams.of(Concern::Damage(node));
+        let rng = self.machines.streams.of(Concern::Damage(node));
         // After a disk error, the node tries to cut off what was not synced.
         let cuts =
-            self.options.fsync == Fsync::Always && how == Stop::DiskFailed && chance.chance(1, 2);
+            self.options.fsync == Fsync::Always && how == Stop::DiskFailed && rng.chance(1, 2);
         let tearing = if self.options.disk.tearing { Cut::Torn } else { Cut::Clean };
         let machine = &mut self.machines.nodes[node];
         let pool = &mut self.machines.pool;
@@ -243,30 +243,30 @@ impl World {
         for disk in machine.threads.iter_mut().map(|thread| &mut thread.disk) {
             match how {
                 _ if keeps_unsynced => disk.process_gone(pool),
-                Stop::PowerCut => _ = disk.power_cut(pool, tearing, chance),
-                _ if cuts => disk.cut_unsynced(pool, chance),
-                _ => disk.failed(pool, chance),
+                Stop::PowerCut => _ = disk.power_cut(pool, tearing, rng),
+                _ if cuts => disk.cut_unsynced(pool, rng),
+                _ => disk.failed(pool, rng),
             }
         }
     }
 }
 
-/// Feeds a file whole, or in pieces from one byte to many sectors.
-fn feed_in_pieces(
+/// Feeds a file whole, or in chunks from one byte to many sectors.
+fn feed_in_chunks(
     file: &FileContent<'_>,
-    chance: &mut Chance,
+    rng: &mut Rng,
     recovery: &mut Recovery,
 ) -> Result<(), WalError> {
     let mut from = 0;
-    let least = chance.up_to(20);
+    let min = rng.up_to(20);
     loop {
-        let power = least + chance.up_to(8);
-        let end = file.bytes.len().min(from + 1 + chance.up_to(1 << power) as usize);
+        let power = min + rng.up_to(8);
+        let end = file.bytes.len().min(from + 1 + rng.up_to(1 << power) as usize);
         let is_last = end == file.bytes.len();
         let ends_here = |until: &u64| *until > from as u64 && (*until <= end as u64 || is_last);
         let unreadable = file.unreadable.filter(ends_here).map(|until| until - from as u64);
         recovery
-            .feed_piece(FileContent { bytes: file.bytes[from..end].into(), unreadable }, is_last)?;
+            .feed_chunk(FileContent { bytes: file.bytes[from..end].into(), unreadable }, is_last)?;
         if is_last {
             return Ok(());
         }

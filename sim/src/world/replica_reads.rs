@@ -4,7 +4,7 @@ use driftless_core::Keyspace;
 use driftless_core::ids::Key;
 
 use crate::check::read_after_wait;
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
 use crate::world::World;
 
 const KEY: &str = "waited";
@@ -59,12 +59,12 @@ impl World {
     /// Sends a command from each client, and returns at the moment of the last reply.
     pub(super) fn ask_at_once(&mut self, clients: &[usize], words: &[&str]) -> Vec<String> {
         for &client in clients {
-            self.take_answer(client);
+            self.take_reply(client);
             if self.connection(client).is_some() {
                 self.send_words(client, words);
             }
         }
-        let until = self.now() + 2 * self.options.timing.patience.0;
+        let until = self.now() + 2 * self.options.timing.request_timeout.0;
         self.play_ready();
         while clients.iter().any(|client| self.waits(*client))
             && self.machines.queue.next_at().is_some_and(|at| at < until)
@@ -72,10 +72,10 @@ impl World {
         {
             self.step();
         }
-        let answer_of = |client: &usize| {
-            let answer = self.last_answer(*client).filter(|_| !self.waits(*client));
-            answer.unwrap_or_default()
+        let reply_of = |client: &usize| {
+            let reply = self.last_reply(*client).filter(|_| !self.waits(*client));
+            reply.unwrap_or_default()
         };
-        clients.iter().map(answer_of).collect()
+        clients.iter().map(reply_of).collect()
     }
 }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use driftless_core::ring::State;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{Event, NodeId, PartitionId};
 
 use crate::check::restraint::{self, LeaderStays};
 use crate::coverage::Situation;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
-use crate::network::Links;
-use crate::queue::{SECOND, Time};
+use crate::hardware::network::Links;
+use crate::hardware::queue::{SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::world::World;
 use crate::world::process::Stop;
 use crate::world::slow_disks::draw_slow_disks;
@@ -27,20 +27,20 @@ pub(super) fn check_restraint(world: &mut World) {
     if !is_whole || !is_quick || world.unsettled().is_some() {
         return;
     }
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::RESTRAINT);
-    if [silence_nodes, trouble_follower, draw_slow_disks].iter().any(|play| play(world, chance)) {
+    let rng = &mut Rng::new(Seed::from_number(world.options.seed), stream::RESTRAINT);
+    if [silence_nodes, trouble_follower, draw_slow_disks].iter().any(|play| play(world, rng)) {
         world.settle_after("a last trouble");
     }
 }
 
 /// Troubles a follower for a few election timeouts. Returns whether it did.
-fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
+fn trouble_follower(world: &mut World, rng: &mut Rng) -> bool {
     let nodes = world.machines.nodes.len();
     let first = world.machines.partitioning().first();
     let voters = world.machines.rings.newest().row(first).voters();
-    let node = voters[chance.index(voters.len())].0 as usize - 1;
+    let node = voters[rng.index(voters.len())].0 as usize - 1;
     let leader = world.leader(first).filter(|leader| *leader != node && voters.len() > 2);
-    let Some(leader) = leader.filter(|_| chance.chance(1, 2)) else { return false };
+    let Some(leader) = leader.filter(|_| rng.chance(1, 2)) else { return false };
     // Nodes may vary their timeouts by a factor of two.
     let span = 4 * world.options.timing.election_timeout.0;
     // Nodes must first have heard each other for a while.
@@ -55,7 +55,7 @@ fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
     world.note_handovers();
     world.counts.coverage.reach(Situation::FollowerTroubled);
     world.trace.note(world.machines.now, format_args!("the follower n{} is troubled", node + 1));
-    match chance.up_to(5) {
+    match rng.up_to(5) {
         0 => world.cut(Links::one(leader, node)),
         1 => world.cut(Links::both(leader, node)),
         2 => world.cut(Links::of(node, nodes)),
@@ -78,7 +78,7 @@ fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
 
 /// Kills one node for half of the grace period, or more than a third of the nodes for much
 /// longer. Returns whether it did.
-fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
+fn silence_nodes(world: &mut World, rng: &mut Rng) -> bool {
     if world.machines.rings.newest().settings().grace_s > SHORT_GRACE {
         return false;
     }
@@ -96,7 +96,7 @@ fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
     let hears_all = world.machines.nodes.len() <= world.options.limits.mesh_nodes;
     let is_third = count / 3 + 1 + ring.factor() <= count && count > 3 && hears_all;
     while silent.len() > if is_third { count / 3 + 1 } else { 1 } {
-        silent.swap_remove(chance.index(silent.len()));
+        silent.swap_remove(rng.index(silent.len()));
     }
     for node in &silent {
         world.stop(*node, Stop::Killed);

@@ -6,8 +6,8 @@ use driftless_core::ring::Level;
 
 use crate::check::{Moment, rings};
 use crate::coverage::Situation;
+use crate::coverage::rare::Rare;
 use crate::options::Options;
-use crate::rare::Rare;
 use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 

@@ -4,9 +4,9 @@ use driftless_core::{Keyspace, Liveness, NodeId};
 
 use crate::check::OperationId;
 use crate::connections::client::Tag;
+use crate::hardware::network::{Links, NetworkSettings};
+use crate::hardware::queue::{MS, Time};
 use crate::machines::memory_corruption::corrupt_record;
-use crate::network::{Links, NetworkSettings};
-use crate::queue::{MS, Time};
 use crate::world::World;
 use crate::world::faults::effects::Effect;
 
@@ -146,9 +146,9 @@ impl World {
         machine.members().find(|member| member.node == id).map(|member| member.liveness)
     }
 
-    /// The last answer to a client since its last command.
-    pub fn last_answer(&self, client: usize) -> Option<String> {
-        self.connections[client].last_answer.clone()
+    /// The last reply to a client since its last command.
+    pub fn last_reply(&self, client: usize) -> Option<String> {
+        self.connections[client].last_reply.clone()
     }
 
     /// Connects a client to a node, and disconnects it from another one. Returns whether the node
@@ -194,9 +194,9 @@ impl World {
         let text: Vec<String> = words.iter().map(shown).collect();
         clients!(self).send_command(client, &parts, operations, text.join(" "));
         let tag: Box<dyn Tag> =
-            match self.workloads.backups.on_bank_answer(client, words, &mut clients!(self)) {
+            match self.workloads.backups.on_bank_reply(client, words, &mut clients!(self)) {
                 Some(tag) => Box::new(tag),
-                None => Box::new(self.workloads.queues.on_stream_answer(words)),
+                None => Box::new(self.workloads.queues.on_stream_reply(words)),
             };
         self.connections[client].pending.back_mut().expect("it was just sent").tag = tag;
     }

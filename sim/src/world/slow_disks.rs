@@ -8,12 +8,12 @@
 
 use driftless_core::config::Fsync;
 use driftless_core::ids::Key;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::{Keyspace, NodeId, PartitionId};
 
 use crate::check::restraint::LeaderStays;
-use crate::queue::{MS, Time};
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::{MS, Time};
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -27,14 +27,14 @@ const HANG_SYNCS: u64 = 3;
 const TIMEOUTS: u64 = 10;
 
 /// Plays this trouble in some runs. Returns whether it did.
-pub(super) fn draw_slow_disks(world: &mut World, chance: &mut Chance) -> bool {
+pub(super) fn draw_slow_disks(world: &mut World, rng: &mut Rng) -> bool {
     let ring = world.machines.rings.newest();
     let is_possible = ring.row(ring.partitioning().first()).voters().len() > 2
         && !ring.eventual_keyspaces().has(Keyspace(0))
         && world.options.fsync == Fsync::Always;
-    let plays = is_possible && chance.chance(1, 3);
+    let plays = is_possible && rng.chance(1, 3);
     if plays {
-        world.slow_down_disks(1_000 * MS + chance.up_to(2_000 * MS));
+        world.slow_down_disks(1_000 * MS + rng.up_to(2_000 * MS));
     }
     plays
 }
@@ -112,10 +112,10 @@ impl SlowDisks<'_> {
         self.send(leader);
         // A new leader first commits the entry that opens its term.
         let client = self.client;
-        let most = self.time_of(2 * WRITE_SYNCS + further);
-        let until = self.world.machines.now + most;
-        let is_answered = self.world.run_while(until, |world| !world.waits(client));
-        is_answered.then_some(()).ok_or("a write gets no reply")
+        let max = self.time_of(2 * WRITE_SYNCS + further);
+        let until = self.world.machines.now + max;
+        let has_reply = self.world.run_while(until, |world| !world.waits(client));
+        has_reply.then_some(()).ok_or("a write gets no reply")
     }
 
     fn send(&mut self, node: usize) {

@@ -4,15 +4,15 @@ use driftless_core::{Engine, EventualView, FileId, PartitionId, ReplicaView, Rol
 
 use crate::check::names::RECOVERED_STAYS;
 use crate::check::{liveness, state_equal, users_known};
-use crate::clock::EPOCH_MS;
+use crate::hardware::clock::EPOCH_MS;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::tracing::id_of;
-use crate::queue::{MS, Time};
 use crate::run::catch;
 use crate::trace::{Comparison, Keys, Kind, Party, Record, Trace};
 use crate::world::World;
 
 /// The most keys of a replica in a dump.
-const MOST_KEYS: usize = 200;
+const MAX_KEYS: usize = 200;
 /// The checkers that know only digests of the keys.
 const BY_DIGEST: [&str; 6] = [
     state_equal::NAME,
@@ -215,9 +215,9 @@ fn flags(all: [(bool, &str); 2]) -> String {
 fn with_keys(head: &str, keys: &Keys) -> Vec<String> {
     let count = keys.lines().len();
     let mut lines = vec![format!("{head}, {count} keys")];
-    lines.extend(keys.lines().take(MOST_KEYS).map(|line| format!("key {line}")));
-    if count > MOST_KEYS {
-        lines.push(format!("has {} more keys", count - MOST_KEYS));
+    lines.extend(keys.lines().take(MAX_KEYS).map(|line| format!("key {line}")));
+    if count > MAX_KEYS {
+        lines.push(format!("has {} more keys", count - MAX_KEYS));
     }
     lines
 }

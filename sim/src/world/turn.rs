@@ -9,7 +9,6 @@ use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, Instant, NodeId, Outputs, Turn};
 
-use crate::calls::call;
 use crate::check::message_loop::{self, Chain};
 use crate::check::names::MESSAGE_SIZE;
 use crate::check::older_node::OlderEngine;
@@ -18,16 +17,17 @@ use crate::check::{
     short_turns, state_equal, within_budget,
 };
 use crate::coverage::Situation;
+use crate::coverage::calls::call;
+use crate::coverage::rare::Rare;
+use crate::hardware::network::Network;
+use crate::hardware::queue::{MS, Time};
 use crate::hash::ByteHash;
-use crate::machines::chances::Actor;
 use crate::machines::node::Input;
+use crate::machines::rngs::Actor;
 use crate::machines::tracing::id_of;
 use crate::machines::wake_ups::{CHECK_EVERY, tag};
 use crate::nemesis::heap::new_heap;
 use crate::nemesis::shortages;
-use crate::network::Network;
-use crate::queue::{MS, Time};
-use crate::rare::Rare;
 use crate::workload::mixed::collections::count_pages;
 use crate::world::World;
 use crate::world::player::Player;
@@ -36,10 +36,10 @@ use crate::world::player::Player;
 /// are counted, if there are any.
 const COMPARE_EVERY: u64 = 128;
 /// Allowance for parts of a message that no limit covers, such as headers and the list of voters.
-const MOST_BESIDE: usize = 16 << 10;
+const MAX_BESIDE: usize = 16 << 10;
 /// The most turns in a row without an input or an output. An engine that takes more is in a busy
 /// loop. Repeating a snapshot that is on its disk already takes a few hundred.
-const MOST_IDLE: u32 = 1_000;
+const MAX_IDLE: u32 = 1_000;
 
 /// What one turn keeps for the next.
 #[derive(Debug, Default)]
@@ -151,7 +151,7 @@ impl World {
         let sleeps = out.wake_at.is_some_and(|(at, _)| at.since(now) >= interval);
         let state = &mut self.machines.nodes[node].threads[thread];
         state.idle_turns = if busy || sleeps { 0 } else { state.idle_turns + 1 };
-        if state.idle_turns > MOST_IDLE {
+        if state.idle_turns > MAX_IDLE {
             let why = out.wake_at.map_or("", |(_, why)| why);
             let what = format!("node {} is in a busy loop: {why}", node + 1);
             self.report_violation("BusyLoop", what);
@@ -162,7 +162,7 @@ impl World {
     fn extend_chain(&mut self, node: usize, thread: usize, out: &Outputs) {
         let chain = &mut self.machines.nodes[node].threads[thread].chain;
         *chain = chain.after(out);
-        if *chain > Chain::MOST {
+        if *chain > Chain::MAX {
             *chain = Chain::default();
             // A learner reads a whole log, and refuses many appends if they overtake each other.
             // So does a replica that has lost its disk.
@@ -173,7 +173,7 @@ impl World {
             let reads_log = moves || (0..self.machines.nodes.len()).any(heals);
             let mut sent = out.sends.filled().flat_map(|(_, bytes)| frames(bytes));
             if self.machines.receiver_of_snapshot().is_none()
-                && !sent.any(|frame| kind_of_frame(frame) == "Piece")
+                && !sent.any(|frame| kind_of_frame(frame) == "Fragment")
                 && !(reads_log && self.options.network.reordering)
             {
                 let what = format!("node {} and others answer each other without end", node + 1);
@@ -188,11 +188,11 @@ impl World {
         bytes +=
             out.replies.filled().map(|(client, _)| out.replies.whole(client).len()).sum::<usize>();
         let limits = &self.options.limits;
-        let most = limits.chunk_bytes + limits.append_bytes + limits.entry_bytes + MOST_BESIDE;
+        let max = limits.chunk_bytes + limits.append_bytes + limits.entry_bytes + MAX_BESIDE;
         for (_, frames) in out.sends.filled() {
             bytes += frames.len();
-            if self.options.workload.large_bytes > 0 && longest_frame(frames) > most {
-                let what = format!("node {} sends a message of more than {most} bytes", node + 1);
+            if self.options.workload.large_bytes > 0 && longest_frame(frames) > max {
+                let what = format!("node {} sends a message of more than {max} bytes", node + 1);
                 self.report_violation(MESSAGE_SIZE, what);
                 break;
             }
@@ -235,7 +235,7 @@ impl World {
             });
         }
         if within_budget::applies(&self.options.limits)
-            && let Some(what) = within_budget::judge_books(node, engine.books())
+            && let Some(what) = within_budget::judge_accounts(node, engine.accounts())
         {
             self.report_violation(within_budget::NAME, what);
         }
@@ -257,7 +257,7 @@ impl World {
         }
         self.note_losses();
         self.note_handovers();
-        context!(self).answer_probes();
+        context!(self).reply_to_probes();
     }
 
     /// Carries out the outputs of an engine.
@@ -294,7 +294,7 @@ impl World {
         self.note_shared(node, thread, &out.replies);
         out.replies.drain(|client, bytes| {
             self.hash.bytes(tag::REPLY, (whose.0, client), bytes);
-            self.answer(client as usize, bytes);
+            self.reply(client as usize, bytes);
         });
         if out.has_rare_work() {
             self.carry_out_work(node, thread, out);
@@ -387,7 +387,7 @@ impl World {
                 Event::ReplicaDeleted { .. } => {
                     self.counts.coverage.reach(Situation::ReplicaDeleted);
                 }
-                Event::AnswerLost { client } => {
+                Event::ReplyLost { client } => {
                     clients!(self).check_unnoticed(client.0 as usize, b"-UNKNOWN");
                 }
                 Event::ElementLost { .. } => self.workloads.queues.popped.outcome_lost(),
@@ -400,19 +400,19 @@ impl World {
             self.nemesis.trigger_fault(node, event, &mut context!(self));
             self.nemesis.echoes.echo_after(node, event, &mut context!(self));
         }
-        if self.trace.shows_answers() {
+        if self.trace.shows_replies() {
             self.trace_commits(node, thread);
         }
         malformed
     }
 
     /// Bytes leave a node for a client.
-    pub(super) fn answer(&mut self, client: usize, bytes: &[u8]) {
+    pub(super) fn reply(&mut self, client: usize, bytes: &[u8]) {
         if let Some(inbox) = &mut self.connections[client].inbox {
             inbox.extend_from_slice(bytes);
             return self.workloads.greedy.note_inbox(client, &mut clients!(self));
         }
-        self.act_as(Actor::Answer(self.connections.client_key(client)), |world| {
+        self.act_as(Actor::Reply(self.connections.client_key(client)), |world| {
             world.workloads.receive(client, bytes, &mut clients!(world));
         });
     }

@@ -1,9 +1,9 @@
 //! Five nodes, with permanently broken links between them: at full volume every possible set.
 
 use driftless_core::PartitionId;
-use driftless_sim::network::Links;
+use driftless_sim::hardware::network::Links;
+use driftless_sim::hardware::queue::{MS, SECOND, Time};
 use driftless_sim::options::{Elastic, Options};
-use driftless_sim::queue::{MS, SECOND, Time};
 use driftless_sim::testing::{by_volume, on_all_cores};
 use driftless_sim::world::World;
 
@@ -73,9 +73,9 @@ fn play(number: u16) -> Option<String> {
         return Some(found.to_string());
     }
     clients.into_iter().find_map(|(node, client)| {
-        let answer = world.last_answer(client);
-        let wrong = answer.as_deref() != Some("OK");
-        wrong.then(|| format!("n{} leads, a client of n{} got {answer:?}", leader + 1, node + 1))
+        let reply = world.last_reply(client);
+        let wrong = reply.as_deref() != Some("OK");
+        wrong.then(|| format!("n{} leads, a client of n{} got {reply:?}", leader + 1, node + 1))
     })
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use driftless_sim::check::bounds::BOUNDS;
-use driftless_sim::excuse::Excuse;
+use driftless_sim::coverage::excuse::Excuse;
 
 /// The faults that checkers accept. This number never rises.
 const OPEN_FAULTS: usize = 5;

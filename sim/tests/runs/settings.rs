@@ -74,8 +74,8 @@ fn seeds_draw_each_setting_and_scale_each_limit_down() {
     let limits: Vec<_> = values.0.iter().filter(|(path, _)| path.contains(".limits.")).collect();
     assert!(limits.len() > 30, "the limits are among the fields");
     for (path, values) in limits {
-        let least = values.iter().filter_map(|it| it.trim_end_matches(',').parse().ok()).min();
-        assert!(least <= Some(SMALL), "no seed sets {path} below {least:?}");
+        let min = values.iter().filter_map(|it| it.trim_end_matches(',').parse().ok()).min();
+        assert!(min <= Some(SMALL), "no seed sets {path} below {min:?}");
     }
 }
 

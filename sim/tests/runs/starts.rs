@@ -13,7 +13,7 @@ fn seeds_call_each_input_and_violate_no_invariant() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/src/start");
     for machine in ["Search", "Vetting", "Order"] {
         let missing = uncalled(machine, &source, &called_on_this_thread());
-        assert_eq!(missing, [""; 0], "no seed calls these inputs: see src/calls.rs");
+        assert_eq!(missing, [""; 0], "no seed calls these inputs: see src/coverage/calls.rs");
         assert!(uncalled(machine, &source, &[].into()).contains(&format!("{machine}::new")));
     }
 }

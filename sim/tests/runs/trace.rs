@@ -46,9 +46,9 @@ fn story(flags: &str) -> (Vec<String>, String) {
     (lines, hash)
 }
 
-fn assert_has(lines: &[String], pieces: &[&str]) {
-    let has = |line: &String| pieces.iter().all(|piece| line.contains(piece));
-    assert!(lines.iter().any(has), "no line has {pieces:?}:\n{}", lines.join("\n"));
+fn assert_has(lines: &[String], chunks: &[&str]) {
+    let has = |line: &String| chunks.iter().all(|chunk| line.contains(chunk));
+    assert!(lines.iter().any(has), "no line has {chunks:?}:\n{}", lines.join("\n"));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn filters_leave_only_the_wanted_lines() {
 }
 
 #[test]
-fn the_story_has_the_script_and_the_answers() {
+fn the_story_has_the_script_and_the_replies() {
     assert_eq!(story("-s"), story("--kind script,answer"));
     let file = scratch("unanswered.scn");
     fs::write(&file, "cluster nodes=1\nclient c1: BLPOP list 0").expect("it can be written");

@@ -3,7 +3,7 @@
 
 use std::os::unix::net::UnixListener;
 
-#[path = "../../../node/src/app/allocator.rs"]
+#[path = "../../../node/src/app/process/allocator.rs"]
 mod allocator;
 
 /// Holds memory for each open file, beyond those of an idle node. It takes more only when a test

@@ -80,7 +80,7 @@ fn check(mut crdt: Crdt, accepted: bool) {
     let now = WallTime(2 * WALL.0);
     let grace = Span(0);
     let steps = 1000;
-    crdt.sweep(Sweep { now, settled: now, grace, seen_by_peers: &[], most_tombstones: 0, steps });
+    crdt.sweep(Sweep { now, settled: now, grace, seen_by_peers: &[], max_tombstones: 0, steps });
 }
 
 /// A batch of another replica, or any entry of the log.
@@ -95,33 +95,33 @@ pub(super) fn batches_samples() -> Vec<Vec<u8>> {
     let mut samples = write(&mut source, &COMMANDS);
     let mut receiver = replica(1);
     let start = Position::default();
-    let piece = &comparisons_samples()[1];
-    let taken = receiver.take_piece(&start, piece, source.seen(), samples.push_mut(Vec::new()));
+    let chunk = &comparisons_samples()[1];
+    let taken = receiver.take_chunk(&start, chunk, source.seen(), samples.push_mut(Vec::new()));
     assert!(matches!(taken, Ok(Some(_))), "the sample is a piece");
     receiver.merge_seen(source.seen(), samples.push_mut(Vec::new()));
     samples
 }
 
-/// A request for a piece, or a piece.
+/// A request for a chunk, or a chunk.
 pub fn comparisons(bytes: &[u8]) {
     let mut crdt = replica(1);
-    let mut piece = Vec::new();
+    let mut chunk = Vec::new();
     let start = Position::default();
     let summary = crdt.seen().clone();
-    if crdt.piece(bytes, 200, &mut piece).is_ok() {
-        let taken = replica(2).take_piece(&start, &piece, &summary, &mut Vec::new());
+    if crdt.chunk(bytes, 200, &mut chunk).is_ok() {
+        let taken = replica(2).take_chunk(&start, &chunk, &summary, &mut Vec::new());
         assert!(taken.is_ok(), "a request gets a sound piece");
     }
-    let taken = crdt.take_piece(&start, bytes, &summary, &mut Vec::new());
+    let taken = crdt.take_chunk(&start, bytes, &summary, &mut Vec::new());
     check(crdt, matches!(taken, Ok(Some(_))));
 }
 
 pub(super) fn comparisons_samples() -> Vec<Vec<u8>> {
     let mut ask = Vec::new();
-    let mut piece = Vec::new();
+    let mut chunk = Vec::new();
     replica(1).ask(&Position::default(), &mut ask);
-    replica(2).piece(&ask, usize::MAX, &mut piece).expect("the request is sound");
-    vec![ask, piece]
+    replica(2).chunk(&ask, usize::MAX, &mut chunk).expect("the request is sound");
+    vec![ask, chunk]
 }
 
 /// The chunks of a snapshot, each after its length.

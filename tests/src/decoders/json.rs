@@ -33,9 +33,9 @@ pub fn json(bytes: &[u8]) {
 
 /// A document in CBOR. Its text is canonical, and within the limit.
 pub fn cbor(bytes: &[u8]) {
-    const MOST: usize = 4_096;
-    if let Some(text) = from_cbor(bytes, MOST) {
-        assert!(text.len() <= MOST);
+    const MAX: usize = 4_096;
+    if let Some(text) = from_cbor(bytes, MAX) {
+        assert!(text.len() <= MAX);
         assert_eq!(canonical(&text), text);
     }
 }

@@ -78,7 +78,7 @@ fn play(program: &Program, input: &[u8], turn: u64) -> (Result<Vec<Vec<u8>>, Str
     (end, run.steps(), run.memory())
 }
 
-/// The written programs of the crate, without their answers.
+/// The written programs of the crate, without their replies.
 pub(super) fn lua_samples() -> Vec<Vec<u8>> {
     [
         include_str!("../../../core/lua/tests/lua/programs/coroutines.lua"),

@@ -36,7 +36,7 @@ pub(super) fn samples() -> Vec<Vec<u8>> {
     let start = EngineStart::new(now, &config, ring, Seed::from_number(1), &[]);
     let entries = [
         Entry::Engine(Box::new(start)),
-        Entry::Piece { bytes: b"log", unreadable: Some(2), is_last: true },
+        Entry::Chunk { bytes: b"log", unreadable: Some(2), is_last: true },
         Entry::Turn(now),
         Entry::Input(Input::ClientAddress(client, "127.0.0.1:1".into(), "127.0.0.1:2".into())),
         Entry::Input(Input::Commands { client, offered: 6, sent: 6, bytes: b"PING\r\n" }),

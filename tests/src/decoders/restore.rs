@@ -46,26 +46,26 @@ fn restores(store: &mut Store, name: &[u8], payload: &[u8]) -> bool {
     command::encode_bounded(spec, Keyspace(0), &args, 64 << 20, &mut op);
     let steps = usize::MAX;
     let visited = &Cell::new(0);
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let applying = Applying { now: WALL, version: Version(1), steps, visited };
-    let reply = &mut Reply::new(&mut answer, Proto::Resp2);
+    let reply = &mut Reply::new(&mut response, Proto::Resp2);
     let applied = command::apply(&op, applying, store, &mut ArgsBuffer::default(), reply);
     assert!(applied.is_ok(), "the operation is well formed");
-    answer == b"+OK\r\n"
+    response == b"+OK\r\n"
 }
 
 fn dump(store: &Store, name: &[u8]) -> Option<Vec<u8>> {
     let mut buffer = ArgsBuffer::default();
     let mut bytes = Vec::new();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"DUMP", name]);
     let spec = command::resolve(&args).expect("it is a command");
     let found = &Cell::default();
     let steps = usize::MAX;
-    let reading = Reading { log: WALL, clock: WALL, chance: 0, found, steps };
-    let reply = &mut Reply::new(&mut answer, Proto::Resp2);
+    let reading = Reading { log: WALL, clock: WALL, seed: 0, found, steps };
+    let reply = &mut Reply::new(&mut response, Proto::Resp2);
     let _ = command::read(spec, Keyspace(0), &args, reading, store, reply);
-    match decode(&answer) {
+    match decode(&response) {
         Ok(Some((Value::Bulk(payload), _))) => Some(payload.to_vec()),
         _ => None,
     }

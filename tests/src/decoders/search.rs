@@ -40,9 +40,9 @@ pub fn search(bytes: &[u8]) {
     }
 
     if let Ok(request) = Request::parse(&[vec![query], words(options)].concat()) {
-        let answers = [answer(&request, std::slice::from_ref(&whole)), answer(&request, &parts)];
-        if !answers.contains(&Err(Error::Pause)) {
-            assert_eq!(answers[0], answers[1], "the division of documents decides nothing");
+        let replies = [reply(&request, std::slice::from_ref(&whole)), reply(&request, &parts)];
+        if !replies.contains(&Err(Error::Pause)) {
+            assert_eq!(replies[0], replies[1], "the division of documents decides nothing");
         }
     }
     if let Ok(aggregation) = Aggregation::parse(&[vec![query], words(options)].concat()) {
@@ -60,7 +60,7 @@ pub fn search(bytes: &[u8]) {
 }
 
 /// The page, as a text.
-fn answer(request: &Request<'_>, indexes: &[Index<'_>]) -> Result<String, Error> {
+fn reply(request: &Request<'_>, indexes: &[Index<'_>]) -> Result<String, Error> {
     let query = Query::parse(request, indexes[0].definition(), &mut Steps::new(STEPS))?;
     let mut steps: Vec<Steps> = indexes.iter().map(|_| Steps::new(STEPS)).collect();
     let mut readers = Vec::new();

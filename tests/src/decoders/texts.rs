@@ -13,7 +13,7 @@ use driftless_sim::scenario;
 use crate::cargo::root;
 
 /// Replies of a node to a client.
-pub fn answers(bytes: &[u8]) {
+pub fn replies(bytes: &[u8]) {
     let mut rest = bytes;
     while let Ok(Some((value, used))) = decode(rest) {
         assert!((1..=rest.len()).contains(&used), "an answer is part of the bytes");
@@ -41,7 +41,7 @@ fn walk(value: Value<'_>) {
     }
 }
 
-pub(super) fn answers_samples() -> Vec<Vec<u8>> {
+pub(super) fn replies_samples() -> Vec<Vec<u8>> {
     [
         "+OK\r\n-ERR no\r\n:42\r\n$5\r\nhello\r\n$-1\r\n*-1\r\n",
         "*3\r\n:1\r\n*2\r\n+a\r\n$0\r\n\r\n_\r\n",

@@ -14,7 +14,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use crate::cargo::root;
-use crate::cluster::{PATIENCE, binary};
+use crate::cluster::{TIMEOUT, binary};
 use crate::launched::ports_in_a_row;
 
 pub use output::Shown;
@@ -134,7 +134,7 @@ impl Rehearsal {
             }
             let ending = if has_succeeded { "succeeded" } else { "failed" };
             assert!(
-                may_repeat && begun.elapsed() < PATIENCE,
+                may_repeat && begun.elapsed() < TIMEOUT,
                 "{page}: `{command}` has {ending}, and printed:\n{printed}\nThe page shows:\n{}",
                 shown.map_or("nothing", Shown::text)
             );

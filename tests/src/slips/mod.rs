@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 
-use crate::cluster::PATIENCE;
+use crate::cluster::TIMEOUT;
 use files::Files;
 use harm::Harm;
 use site::Site;
@@ -253,7 +253,7 @@ impl Cell {
             let has_ended = site.cluster.has_ended(at);
             let explains = |words: String| !must_serve && harm.is_explained(when, &words);
             let is_explained =
-                explains(site.log(at, has_ended)) || (!has_ended && explains(site.answers(at)));
+                explains(site.log(at, has_ended)) || (!has_ended && explains(site.replies(at)));
             if !has_ended && site.serves_keys(at)? {
                 continue;
             }
@@ -265,7 +265,7 @@ impl Cell {
                 }
             } else if has_ended {
                 return Err(format!("node {} has ended without the cause and next step", at + 1));
-            } else if begun.elapsed() >= PATIENCE {
+            } else if begun.elapsed() >= TIMEOUT {
                 return Err(format!("node {} neither serves nor says what to do", at + 1));
             }
             open.push(at);

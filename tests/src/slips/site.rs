@@ -11,7 +11,7 @@ use redis::{Commands as _, Connection, RedisResult};
 use super::files::{self, Files};
 use super::harm::{Harm, older_copy};
 use super::{PAUSE, When, machine};
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
 use crate::http::{Kept, Response};
 
 /// Each of two engines has a partition. The small disk makes them write snapshots soon.
@@ -20,7 +20,7 @@ const FLAGS: [&str; 4] = ["--engines=2", "--partitions=2", "--max-disk=2mb", "--
 const KEYS: usize = 8;
 const BALLAST_BYTES: usize = 12 << 10;
 /// A node that takes longer is asked again.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Site {
     pub(super) cluster: Cluster,
@@ -54,7 +54,7 @@ impl Site {
             let mut writes = redis::pipe();
             (0..8).for_each(|number| _ = writes.set(format!("ballast:{number}"), &ballast));
             let written = self.connect(0).and_then(|mut node| writes.exec(&mut node));
-            if begun.elapsed() >= PATIENCE {
+            if begun.elapsed() >= TIMEOUT {
                 return Err(format!("the nodes write no snapshots: {written:?}"));
             }
         }
@@ -151,7 +151,7 @@ impl Site {
     }
 
     /// The status of a node, and its error for a client.
-    pub(super) fn answers(&self, at: usize) -> String {
+    pub(super) fn replies(&self, at: usize) -> String {
         let status = self.get(at, "/status").map_or_default(|it| it.body);
         let error = self.read(at).err().map_or_default(|error| error.to_string());
         format!("{}\n{error}", String::from_utf8_lossy(&status))
@@ -184,15 +184,15 @@ impl Site {
 
     fn connect(&self, at: usize) -> RedisResult<Connection> {
         let client = redis::Client::open(self.cluster.url(at))?;
-        let connection = client.get_connection_with_timeout(TIMEOUT)?;
-        connection.set_read_timeout(Some(TIMEOUT))?;
+        let connection = client.get_connection_with_timeout(SOCKET_TIMEOUT)?;
+        connection.set_read_timeout(Some(SOCKET_TIMEOUT))?;
         Ok(connection)
     }
 
     fn get(&self, at: usize, path: &str) -> io::Result<Response> {
         let address = self.cluster.http_address(at);
         let stream = TcpStream::connect(address)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(SOCKET_TIMEOUT))?;
         Kept::over(stream, address).ask("GET", path, &[], &[])
     }
 
@@ -250,7 +250,7 @@ fn key(number: usize) -> String {
 fn wait(failure: &str, mut attempt: impl FnMut() -> Result<bool, String>) -> Result<(), String> {
     let begun = Instant::now();
     while !attempt()? {
-        if begun.elapsed() >= PATIENCE {
+        if begun.elapsed() >= TIMEOUT {
             return Err(failure.to_owned());
         }
         std::thread::park_timeout(PAUSE);

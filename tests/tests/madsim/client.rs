@@ -10,8 +10,8 @@ use tokio::time::timeout;
 
 use crate::world::pass;
 
-/// How long an answer may take before the client drops its connection.
-const PATIENCE: Duration = Duration::from_secs(8);
+/// How long a reply may take before the client drops its connection.
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// Attempts to connect, for a client that waits for a node.
 const TRIES: u32 = 200;
 const PAUSE: Duration = Duration::from_millis(100);
@@ -25,7 +25,7 @@ pub(crate) struct Client {
 impl Client {
     /// Connects.
     pub(crate) async fn connect(address: SocketAddr) -> io::Result<Self> {
-        let stream = timeout(PATIENCE, TcpStream::connect(address))
+        let stream = timeout(TIMEOUT, TcpStream::connect(address))
             .await
             .map_err(|_| io::ErrorKind::TimedOut)??;
         Ok(Self { stream, unread: Vec::new() })
@@ -46,11 +46,11 @@ impl Client {
 
     /// Writes a key. `Ok` means that the write was acknowledged.
     pub(crate) async fn set(&mut self, key: &str, value: &str) -> io::Result<()> {
-        let answer = self.call(&["SET", key, value]).await?;
-        if answer.as_deref() == Some("+OK") {
+        let reply = self.call(&["SET", key, value]).await?;
+        if reply.as_deref() == Some("+OK") {
             Ok(())
         } else {
-            Err(io::Error::other(format!("{answer:?}")))
+            Err(io::Error::other(format!("{reply:?}")))
         }
     }
 
@@ -58,7 +58,7 @@ impl Client {
     pub(crate) async fn get(&mut self, key: &str) -> io::Result<Option<String>> {
         match self.call(&["GET", key]).await? {
             Some(error) if error.starts_with('-') => Err(io::Error::other(error)),
-            answer => Ok(answer),
+            reply => Ok(reply),
         }
     }
 
@@ -70,10 +70,10 @@ impl Client {
         }
         self.stream.write_all(bytes.as_bytes()).await?;
         self.stream.flush().await?;
-        timeout(PATIENCE, self.answer()).await.map_err(|_| io::ErrorKind::TimedOut)?
+        timeout(TIMEOUT, self.reply()).await.map_err(|_| io::ErrorKind::TimedOut)?
     }
 
-    async fn answer(&mut self) -> io::Result<Option<String>> {
+    async fn reply(&mut self) -> io::Result<Option<String>> {
         let line = self.line().await?;
         let Some(length) = line.strip_prefix('$') else { return Ok(Some(line)) };
         if length == "-1" {

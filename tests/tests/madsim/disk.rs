@@ -23,7 +23,7 @@ pub(crate) struct NodeDisks {
 struct Files {
     files: BTreeMap<FileId, Contents>,
     /// Counts crashes. A killed process can no longer write.
-    life: u32,
+    boot: u32,
 }
 
 #[derive(Default)]
@@ -37,7 +37,7 @@ struct Contents {
 /// The disk of one engine, as one process sees it.
 struct Handle {
     files: Arc<Mutex<Files>>,
-    life: u32,
+    boot: u32,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -49,7 +49,7 @@ impl NodeDisks {
     pub(crate) fn crash(&self) {
         for files in lock(&self.engines).values() {
             let mut files = lock(files);
-            files.life += 1;
+            files.boot += 1;
             files.files.retain(|_, contents| {
                 contents.unsynced.clear();
                 contents.named
@@ -71,15 +71,15 @@ impl Disks for NodeDisks {
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
         let files = lock(&self.engines).entry(engine).or_default().clone();
-        let life = lock(&files).life;
-        Ok(Box::new(Handle { files, life }))
+        let boot = lock(&files).boot;
+        Ok(Box::new(Handle { files, boot }))
     }
 }
 
 impl Handle {
     fn files(&self) -> io::Result<MutexGuard<'_, Files>> {
         let files = lock(&self.files);
-        if files.life == self.life { Ok(files) } else { Err(io::ErrorKind::BrokenPipe.into()) }
+        if files.boot == self.boot { Ok(files) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     }
 }
 

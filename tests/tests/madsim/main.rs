@@ -91,7 +91,7 @@ async fn a_node_serves_within_a_second_after_a_long_cut() {
         let address = world.address(node);
         let client = async move {
             for key in 0..16 {
-                let mut client = Client::connect(address).await.expect("its door is open");
+                let mut client = Client::connect(address).await.expect("its port is open");
                 while client.set(&format!("key{key}"), "here").await.is_err() {}
             }
         };

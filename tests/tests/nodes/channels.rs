@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::net::TcpStream;
 
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, until};
 use redis::{Commands, Connection, PubSub, RedisResult, cmd};
 
 fn connect(cluster: &Cluster, at: usize) -> Connection {
     let client = redis::Client::open(cluster.url(at)).expect("the address is well formed");
     let connection = client.get_connection().expect("the node takes connections");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     connection
 }
 

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_sim::testing::by_volume;
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
 use driftless_tests::launched::{Launched, Row, ports_in_a_row};
@@ -221,9 +221,9 @@ fn saved(mut file: &[u8]) -> Vec<String> {
     let mut commands = Vec::new();
     let mut keyspace = String::new();
     while !file.is_empty() {
-        let (answer, used) = Answer::parse(file).expect("it is RESP").expect("it is whole");
+        let (reply, used) = Reply::parse(file).expect("it is RESP").expect("it is whole");
         file = &file[used..];
-        let text = format!("{answer:?}");
+        let text = format!("{reply:?}");
         if text.contains("Bulk([83, 69, 76, 69, 67, 84])") {
             keyspace = text;
         } else if !text.starts_with("Array([Bulk([69, 67, 72, 79])") {
@@ -302,16 +302,16 @@ fn saved_collections_keep_their_elements_and_deadlines() {
     let others = ["smembers set", "hgetall hash", "pexpiretime ends", "ttl list", "dbsize"];
     let fields = ["hpexpiretime session fields 3 a b c", "hpexpiretime hash fields 2 f:0 f:2000"];
     for command in ordered.into_iter().chain(others).chain(fields) {
-        let answers = ports.map(|port| {
+        let replies = ports.map(|port| {
             let (said, well) = session(&["-p", &port.to_string(), "--json"], command);
             assert!(well, "{command}: {said}");
-            let mut answer: Value = serde_json::from_str(&said).expect("the answer is JSON");
-            if let (Value::Array(items), false) = (&mut answer, ordered.contains(&command)) {
+            let mut reply: Value = serde_json::from_str(&said).expect("the answer is JSON");
+            if let (Value::Array(items), false) = (&mut reply, ordered.contains(&command)) {
                 items.sort_unstable_by_key(Value::to_string);
             }
-            answer
+            reply
         });
-        assert!(answers[0] == answers[1], "{command}");
+        assert!(replies[0] == replies[1], "{command}");
     }
 }
 
@@ -330,7 +330,7 @@ fn saved_streams_keep_their_groups_and_pending_entries() {
     assert!(well, "{file}");
     until("all is loaded", || load(ports[1], file.as_bytes(), &[]).2.then_some(()));
     for command in ["xinfo stream s full", "xinfo stream empty", "pexpiretime s"] {
-        let answers = ports.map(|port| {
+        let replies = ports.map(|port| {
             let (said, well) = session(&["-p", &port.to_string()], command);
             assert!(well, "{command}: {said}");
             // No command sets the times of a consumer.
@@ -339,8 +339,8 @@ fn saved_streams_keep_their_groups_and_pending_entries() {
             let kept = (0..lines.len()).filter(|at| !is_time(*at) && !lines[*at].contains("-time"));
             kept.map(|at| lines[at].to_owned()).collect::<Vec<_>>()
         });
-        assert_ne!(answers[0], [] as [String; 0]);
-        assert_eq!(answers[0], answers[1], "{command}");
+        assert_ne!(replies[0], [] as [String; 0]);
+        assert_eq!(replies[0], replies[1], "{command}");
     }
 }
 
@@ -397,7 +397,7 @@ fn any_node_reports_the_state_of_the_cluster() {
 
 #[test]
 fn a_cluster_of_three_grows_to_five() {
-    let mut launched = Launched::start_with_room(3, 5);
+    let mut launched = Launched::start_with_headroom(3, 5);
     launched.grow(5);
     let leads = |row: &Row| row.leads.is_some_and(|leads| leads >= 3);
     until("each node leads its share", || {
@@ -502,16 +502,16 @@ line 10: ERR Protocol error: expected '$', got ':': nothing from here on was sen
 }
 
 /// A server without pipelining: it answers each command before it reads the next. It closes the
-/// connection after `most` commands.
-fn slow_server(answer_bytes: usize, most: usize) -> u16 {
+/// connection after `max` commands.
+fn slow_server(reply_bytes: usize, max: usize) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("the machine has a free port");
     let port = listener.local_addr().expect("it is bound").port();
     std::thread::spawn(move || {
         let (stream, _) = listener.accept().expect("the client comes");
         let mut commands = BufReader::new(stream.try_clone().expect("a stream has two handles"));
         let mut stream = stream;
-        let answer = format!("${answer_bytes}\r\n{}\r\n", "x".repeat(answer_bytes));
-        for _ in 0..most {
+        let reply = format!("${reply_bytes}\r\n{}\r\n", "x".repeat(reply_bytes));
+        for _ in 0..max {
             // `*2`, `$4`, `echo`, `$N`, the word
             let mut line = String::new();
             for _ in 0..5 {
@@ -520,7 +520,7 @@ fn slow_server(answer_bytes: usize, most: usize) -> u16 {
                     return;
                 }
             }
-            stream.write_all(answer.as_bytes()).expect("the client takes its answers");
+            stream.write_all(reply.as_bytes()).expect("the client takes its answers");
         }
     });
     port

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, binary, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, binary, until};
 use driftless_tests::ring;
 use driftless_tests::running::Running;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ impl Watcher {
 
     /// The next change, without its time.
     fn next(&self) -> Value {
-        parse(&self.lines.recv_timeout(PATIENCE).expect("a change is shown"))
+        parse(&self.lines.recv_timeout(TIMEOUT).expect("a change is shown"))
     }
 
     /// Writes until a change is shown, since earlier ones are not. All later ones must follow.

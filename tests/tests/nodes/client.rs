@@ -7,7 +7,7 @@ use std::time::Duration;
 use driftless::proto::SetRequest;
 use driftless::proto::kv_client::KvClient;
 use driftless_client::{Batch, ChangeKind, Client, Error, Outcome, Put, Retry, Value};
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT};
 use driftless_tests::http;
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -29,8 +29,8 @@ fn run(test: impl Future<Output = ()>) {
 
 /// A client that retries as long as an election may take on a busy machine.
 fn patient() -> driftless_client::Builder {
-    let retry = Retry { times: 20, deadline: PATIENCE, ..Retry::default() };
-    Client::builder().attempt_timeout(PATIENCE / 2).retry(retry)
+    let retry = Retry { times: 20, deadline: TIMEOUT, ..Retry::default() };
+    Client::builder().attempt_timeout(TIMEOUT / 2).retry(retry)
 }
 
 /// Connects to one node, and waits until the client has found the others.
@@ -87,7 +87,7 @@ async fn write(client: Client, writer: usize, told: mpsc::Sender<()>) -> BTreeMa
 
 async fn progress(told: &mut mpsc::Receiver<()>) {
     for _ in 0..WRITES {
-        let one = timeout(PATIENCE, told.recv()).await;
+        let one = timeout(TIMEOUT, told.recv()).await;
         one.expect("writes go on").expect("the writers live");
     }
 }
@@ -123,7 +123,7 @@ fn acknowledged_writes_survive_a_kill_and_doubtful_ones_are_reported() {
                 doubtful += written.doubtful.len();
             }
         }
-        // Each writer waits for one answer at a time, and only one node was killed.
+        // Each writer waits for one reply at a time, and only one node was killed.
         assert!(doubtful * 10 < acknowledged, "{doubtful} and {acknowledged}");
     });
 }
@@ -197,7 +197,7 @@ async fn settled(client: &Client) {
             a_moment().await;
         }
     };
-    timeout(PATIENCE, settled).await.expect("leaders are where they should be");
+    timeout(TIMEOUT, settled).await.expect("leaders are where they should be");
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn commands_go_to_the_leader() {
         let before = passed_on(&cluster);
         let address = format!("http://{}", cluster.grpc_address(0));
         let channel = Channel::from_shared(address).expect("it is an address");
-        let mut one = KvClient::new(channel.connect().await.expect("the door is open"));
+        let mut one = KvClient::new(channel.connect().await.expect("the port is open"));
         for number in 0..200 {
             let key = format!("route:{number}").into_bytes();
             let set = SetRequest { key, value: b"x".to_vec(), ..SetRequest::default() };
@@ -326,7 +326,7 @@ fn a_watch_continues_at_another_node() {
         });
         let mut last = 0;
         while last < LAST {
-            let change = timeout(PATIENCE, changes.next()).await.expect("changes are told");
+            let change = timeout(TIMEOUT, changes.next()).await.expect("changes are told");
             let change = change.expect("a watch does not end").expect("some node is there");
             let ChangeKind::Set { value: Some(value), .. } = change.kind else {
                 panic!("{change:?}")

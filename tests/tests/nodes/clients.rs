@@ -1,4 +1,4 @@
-//! An unmodified Redis client against a real node: it gets the answers of Redis.
+//! An unmodified Redis client against a real node: it gets the replies of Redis.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -14,22 +14,22 @@ fn connect(url: &str) -> Connection {
     client.get_connection().expect("the node takes connections")
 }
 
-/// Sends raw bytes, and returns all answers until either side closes the connection.
+/// Sends raw bytes, and returns all replies until either side closes the connection.
 fn raw(cluster: &Cluster, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(cluster.address(0)).expect("the node takes connections");
     stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout can be set");
     // The node may close the connection before all bytes are sent.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(Shutdown::Write);
-    let mut answer = Vec::new();
-    if let Err(error) = stream.read_to_end(&mut answer) {
+    let mut reply = Vec::new();
+    if let Err(error) = stream.read_to_end(&mut reply) {
         assert_eq!(
             error.kind(),
             std::io::ErrorKind::ConnectionReset,
             "the node answers or closes the connection"
         );
     }
-    answer
+    reply
 }
 
 #[test]
@@ -135,8 +135,8 @@ fn pipelines(client: &mut Connection) -> RedisResult<()> {
         pipeline.set(format!("p{number}"), number).ignore();
         pipeline.get(format!("p{number}"));
     }
-    let answers: Vec<u32> = pipeline.query(client)?;
-    assert!(answers.into_iter().eq(0..5_000), "answers come in the order of the commands");
+    let replies: Vec<u32> = pipeline.query(client)?;
+    assert!(replies.into_iter().eq(0..5_000), "answers come in the order of the commands");
     Ok(())
 }
 
@@ -269,8 +269,8 @@ fn invalid_bytes_are_refused_while_others_are_served(cluster: &Cluster) {
         ("noise", &noise, false),
     ];
     for (what, bytes, says_so) in table {
-        let answer = raw(cluster, bytes);
-        let text = String::from_utf8_lossy(&answer);
+        let reply = raw(cluster, bytes);
+        let text = String::from_utf8_lossy(&reply);
         assert!(!says_so || text.contains("-ERR"), "{what} was answered by {text:?}");
         let pong: String = cmd("PING").query(&mut bystander).expect("others are served");
         assert_eq!(pong, "PONG", "after {what}");

@@ -126,11 +126,11 @@ fn a_redirection_names_the_leader() {
     for key in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         // A leadership may move between two of these requests.
         until("one node accepts it, and the others name the leader", || {
-            let answers = (0..3).map(|at| {
+            let replies = (0..3).map(|at| {
                 let mut here = open(cluster.cluster_address(at));
                 cmd("SET").arg(key).arg("1").query::<String>(&mut here)
             });
-            let refused: Vec<_> = answers.filter_map(Result::err).collect();
+            let refused: Vec<_> = replies.filter_map(Result::err).collect();
             for error in &refused {
                 let (address, _) = error.redirect_node().expect("the error names the leader");
                 away.insert(address.to_owned());
@@ -151,8 +151,8 @@ fn a_replica_serves_readonly_clients_while_its_data_is_fresh() {
     let mut cluster = Cluster::start(3, &["--partitions", "1", "--max-staleness-ms", "1500"]);
     open(cluster.address(0)).set::<_, _, ()>("k", "old").expect("any node takes it");
     // At both kinds of ports, a replica answers without its leader.
-    let doors = [cluster.address(0), cluster.cluster_address(1), cluster.address(2)];
-    let mut readers = doors.map(open);
+    let listeners = [cluster.address(0), cluster.cluster_address(1), cluster.address(2)];
+    let mut readers = listeners.map(open);
     for reader in &mut readers {
         cmd("READONLY").exec(reader).expect("READONLY works");
     }

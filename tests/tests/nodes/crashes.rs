@@ -173,15 +173,15 @@ fn a_node_that_stops_answers_the_writes_that_it_has_forwarded() {
     ring::settled(&cluster, 0);
     let writers = [(); 8].map(|()| {
         let mut through = connect(&cluster.url(gateway)).expect("the node takes connections");
-        let answers = std::iter::from_fn(move || through.incr::<_, _, u64>("n", 1).ok());
-        std::thread::spawn(|| answers.count())
+        let replies = std::iter::from_fn(move || through.incr::<_, _, u64>("n", 1).ok());
+        std::thread::spawn(|| replies.count())
     });
     let mut direct = connect(&cluster.url(0)).expect("the node takes connections");
     let mut applied = || direct.incr::<_, _, usize>("n", 0).expect("the leader runs");
     until("clients write", || (applied() > 100).then_some(()));
     cluster.stop(gateway);
-    let answered = writers.map(|writer| writer.join().expect("no writer panics"));
-    assert_eq!(applied(), answered.iter().sum::<usize>());
+    let replied = writers.map(|writer| writer.join().expect("no writer panics"));
+    assert_eq!(applied(), replied.iter().sum::<usize>());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, binary, until};
 use driftless_tests::http::get;
 use driftless_tests::info::{connect, leader};
 use redis::{Commands as _, cmd};
@@ -19,7 +19,7 @@ fn output(command: &mut Command) -> String {
 /// The replies to lines.
 fn replies(address: SocketAddr, text: &str) -> impl Iterator<Item = Value> + use<> {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(text.as_bytes()).unwrap();
     BufReader::new(stream).lines().map(|line| line.unwrap().parse().unwrap())
 }

@@ -10,12 +10,12 @@ use driftless::disk::{Disk, Disks, Found};
 use driftless::settings::{Flags, Settings};
 use driftless::{NodeError, node};
 use driftless_core::{EngineId, FileContent, FileId};
-use driftless_tests::cluster::{Cluster, PATIENCE, binary, free_port, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, binary, free_port, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use redis::Commands as _;
 
-/// A disk in memory that has room for `ROOM` bytes.
+/// A disk in memory that has room for `HEADROOM` bytes.
 #[derive(Clone, Default)]
 struct Memory {
     files: Arc<Mutex<BTreeMap<FileId, Vec<u8>>>>,
@@ -24,7 +24,7 @@ struct Memory {
 }
 
 /// The log may take a third of it: a segment of 16 MB.
-const ROOM: u64 = 48 << 20;
+const HEADROOM: u64 = 48 << 20;
 
 impl Memory {
     fn files(&self) -> MutexGuard<'_, BTreeMap<FileId, Vec<u8>>> {
@@ -47,7 +47,7 @@ impl Disk for Memory {
         content.resize(content.len().max(from + bytes.len()), 0);
         content[from..from + bytes.len()].copy_from_slice(bytes);
         let used: usize = files.values().map(Vec::len).sum();
-        if used as u64 > ROOM { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        if used as u64 > HEADROOM { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
     fn sync(&mut self, _file: FileId) -> io::Result<()> {
         assert!(!self.breaks, "as planned");
@@ -61,8 +61,8 @@ impl Disk for Memory {
         self.files().remove(&file);
         Ok(())
     }
-    fn room(&mut self) -> io::Result<u64> {
-        Ok(ROOM)
+    fn headroom(&mut self) -> io::Result<u64> {
+        Ok(HEADROOM)
     }
 }
 
@@ -105,7 +105,7 @@ fn run(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime can be built").block_on(async {
         let running = node::run(None, settings, disks, stop, |_, _, _| ());
-        tokio::time::timeout(PATIENCE, running).await.expect("the node does not hang")
+        tokio::time::timeout(TIMEOUT, running).await.expect("the node does not hang")
     })
 }
 

@@ -4,28 +4,28 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 /// Number of concurrent clients.
 const CLIENTS: usize = 3_000;
 
-/// Sends a line of JSON. Returns the answer.
+/// Sends a line of JSON. Returns the reply.
 fn say(stream: &mut BufReader<TcpStream>, line: &Value) -> Value {
     writeln!(stream.get_mut(), "{line}").expect("it is taken");
-    answer(stream)
+    reply(stream)
 }
 
-fn answer(stream: &mut BufReader<TcpStream>) -> Value {
-    let mut answer = String::new();
-    stream.read_line(&mut answer).expect("it is answered");
-    serde_json::from_str(&answer).expect("an answer is JSON")
+fn reply(stream: &mut BufReader<TcpStream>) -> Value {
+    let mut reply = String::new();
+    stream.read_line(&mut reply).expect("it is answered");
+    serde_json::from_str(&reply).expect("an answer is JSON")
 }
 
 fn client(cluster: &Cluster, at: usize) -> BufReader<TcpStream> {
-    let stream = TcpStream::connect(cluster.lines_address(at)).expect("the door is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    let stream = TcpStream::connect(cluster.lines_address(at)).expect("the port is open");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     BufReader::new(stream)
 }
 
@@ -34,20 +34,20 @@ fn thousands_of_clients_are_served_at_the_same_time() {
     let cluster = Cluster::start_steady(3, &[]);
     let mut clients: Vec<_> = (0..CLIENTS).map(|at| client(&cluster, at % 3)).collect();
     let key = |at: usize| format!("caller:{at}");
-    // All requests are sent before any answer is read.
+    // All requests are sent before any reply is read.
     for (at, client) in clients.iter_mut().enumerate() {
         let line = json!({"command": "SET", "key": key(at), "value": at.to_string()});
         writeln!(client.get_mut(), "{line}").expect("it is taken");
     }
     for client in &mut clients {
-        assert_eq!(answer(client)["status"], "success");
+        assert_eq!(reply(client)["status"], "success");
     }
     for (at, client) in clients.iter_mut().enumerate() {
         let line = json!({"command": "GET", "key": key((at + 1) % CLIENTS)});
         writeln!(client.get_mut(), "{line}").expect("it is taken");
     }
     for (at, client) in clients.iter_mut().enumerate() {
-        let got = answer(client);
+        let got = reply(client);
         assert_eq!(got["value"], ((at + 1) % CLIENTS).to_string(), "{got}");
     }
     let stats = say(&mut clients[0], &json!({"command": "STATS"}))["stats"].clone();

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
-use driftless_tests::cluster::{Cluster, PATIENCE, free_port, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, free_port, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::info::connect;
 use driftless_tests::ring;
@@ -41,7 +41,7 @@ fn read(cluster: &Cluster, at: usize, path: &str, token: &str) -> String {
 /// The first event of the status page, which has the statistics of all nodes.
 fn first_event(cluster: &Cluster, token: &str) -> String {
     let mut stream = TcpStream::connect(cluster.http_address(0)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     write!(stream, "GET /live HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n").unwrap();
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     lines.find(|line| line.starts_with("data: ")).unwrap()
@@ -70,10 +70,10 @@ fn a_node_with_other_secrets_is_named_and_clients_get_no_fingerprint() {
     let event = until("the page has the note", || {
         Some(first_event(&cluster, "new")).filter(|event| event.contains(note))
     });
-    let dated = format!("/stats?signed_at={}", driftless::clock::wall().0);
-    let answers = ["/stats", &dated, "/status"].map(|path| read(&cluster, 0, path, "new"));
-    for answer in answers.iter().chain([&event]) {
-        assert!(!answer.contains("fingerprint"), "{answer}");
+    let dated = format!("/stats?signed_at={}", driftless::system::clock::wall().0);
+    let replies = ["/stats", &dated, "/status"].map(|path| read(&cluster, 0, path, "new"));
+    for reply in replies.iter().chain([&event]) {
+        assert!(!reply.contains("fingerprint"), "{reply}");
     }
 
     let mut operator = connect(&format!("redis://:new@{}/", cluster.address(0))).unwrap();

@@ -115,7 +115,7 @@ fn the_prompt_keeps_its_keyspace_and_its_transaction_when_it_connects_again() {
     let mut input = prompt.stdin.take().unwrap();
     let lines = BufReader::new(output).lines().map(Result::unwrap);
     let mut lines = lines.filter(|line| !line.is_empty());
-    for (line, answer, is_cut) in [
+    for (line, reply, is_cut) in [
         ("select 3", "OK", true),
         ("flushdb", "OK", false),
         ("multi", "OK", true),
@@ -125,7 +125,7 @@ fn the_prompt_keeps_its_keyspace_and_its_transaction_when_it_connects_again() {
     ] {
         writeln!(input, "{line}").unwrap();
         let said = lines.next().unwrap();
-        assert!(said.starts_with(answer), "{line}: {said}");
+        assert!(said.starts_with(reply), "{line}: {said}");
         if is_cut {
             cmd("CLIENT").arg(&["KILL", "TYPE", "normal"]).exec(&mut other).unwrap();
             // A turn sends its replies before it closes sockets. This reply is of a later turn.

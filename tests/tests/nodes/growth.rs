@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::info::{Info, connect};
 use redis::{Connection, FromRedisValue, Value, cmd};
 
@@ -14,7 +14,7 @@ fn start(arguments: &[&str]) -> (Cluster, Connection) {
 
 fn open(cluster: &Cluster) -> Connection {
     let mut connection = connect(&cluster.url(0)).expect("the node runs");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     until("the node serves", || cmd("DBSIZE").exec(&mut connection).ok());
     connection
 }

@@ -1,4 +1,4 @@
-//! The door for gRPC, with a client generated from the same description.
+//! The listener for gRPC, with a client generated from the same description.
 
 use driftless::proto::cluster_client::ClusterClient;
 use driftless::proto::kv_client::KvClient;
@@ -11,7 +11,7 @@ use driftless::proto::{
     GetResponse, Operation, RingNodeRequest, RingSetRequest, ScanRequest, SetRequest,
     StatusRequest, Values,
 };
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
@@ -25,7 +25,7 @@ fn run(test: impl Future<Output = ()>) {
 async fn connect(cluster: &Cluster, at: usize) -> Channel {
     let address = format!("http://{}", cluster.grpc_address(at));
     let endpoint = Channel::from_shared(address).expect("it is an address");
-    endpoint.connect().await.expect("the door is open")
+    endpoint.connect().await.expect("the port is open")
 }
 
 fn set(key: &str, value: &str) -> SetRequest {
@@ -38,7 +38,7 @@ async fn get(client: &mut KvClient<Channel>, key: &str) -> GetResponse {
 }
 
 #[test]
-fn grpc_serves_the_same_keys_as_the_other_doors() {
+fn grpc_serves_the_same_keys_as_the_other_listeners() {
     let cluster = Cluster::start(3, SEVERAL);
     run(async {
         let mut one = KvClient::new(connect(&cluster, 0).await);
@@ -159,10 +159,10 @@ macro_rules! services {
             message_request: Some(MessageRequest::ListServices(String::new())),
         };
         let asked = client.server_reflection_info(futures_util::stream::iter([ask])).await;
-        let mut answers = asked.expect("the node answers").into_inner();
-        let answer = answers.message().await.expect("it is answered").expect("once");
-        let Some(MessageResponse::ListServicesResponse(list)) = answer.message_response else {
-            panic!("{answer:?}");
+        let mut replies = asked.expect("the node answers").into_inner();
+        let reply = replies.message().await.expect("it is answered").expect("once");
+        let Some(MessageResponse::ListServicesResponse(list)) = reply.message_response else {
+            panic!("{reply:?}");
         };
         list.service.into_iter().map(|service| service.name).collect::<Vec<_>>()
     }};
@@ -184,7 +184,7 @@ fn any_command_on_keys_runs() {
         let mut call = async |words: &[&str]| {
             let arguments = words.iter().map(|word| word.as_bytes().to_vec()).collect();
             let asked = client.call(CallRequest { arguments }).await;
-            asked.map(|answer| answer.into_inner().value.and_then(|value| value.value))
+            asked.map(|reply| reply.into_inner().value.and_then(|value| value.value))
         };
         let set = call(&["HSET", "h", "name", "\u{e9}"]).await.expect("it is a command on keys");
         assert_eq!(set, Some(Value::Integer(1)));
@@ -237,8 +237,8 @@ fn invalid_bytes_end_only_their_connection() {
 
     let cluster = Cluster::start(1, &[]);
     let mut stream =
-        std::net::TcpStream::connect(cluster.grpc_address(0)).expect("the door is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        std::net::TcpStream::connect(cluster.grpc_address(0)).expect("the port is open");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n\x00\xff\xff\xff no frames at all");
     let ended = stream.read_to_end(&mut Vec::new());
     let reset = |error: &std::io::Error| error.kind() == std::io::ErrorKind::ConnectionReset;

@@ -63,18 +63,18 @@ fn config_setshared_says_what_it_takes() {
     assert!(run("help config setshared").unwrap().contains("Sets `notify-keyspace-events` "));
     let cluster = Cluster::start(1, &[]);
     let port = cluster.address(0).port().to_string();
-    for (line, answer) in [
+    for (line, reply) in [
         ("config setshared maxmemory 1gb", "SETSHARED takes only notify-keyspace-events"),
         ("config setshared NOTIFY-keyspace-events KEA", "OK"),
         ("config set timeout 5 notify-keyspace-events KEA", "set it by itself"),
     ] {
         let (said, _) = session(&["-p", &port], line);
-        assert!(said.contains(answer), "{line}: {said}");
+        assert!(said.contains(reply), "{line}: {said}");
     }
 }
 
 #[test]
-fn both_prompts_answer_help() {
+fn both_prompts_reply_help() {
     let cluster = Cluster::start(1, &[]);
     let port = cluster.address(0).port().to_string();
     let lines = cluster.lines_address(0).to_string();

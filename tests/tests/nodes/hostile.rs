@@ -1,26 +1,26 @@
-//! Slow, endless and malformed requests at every door. Each gets a clear error or a closed
+//! Slow, endless and malformed requests at every listener. Each gets a clear error or a closed
 //! connection, and other clients are not affected.
 
 use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::process::peak_bytes;
 use redis::Commands as _;
 use serde_json::json;
 
 /// Bytes by which the peak memory of a node may grow.
-const MOST_MEMORY: u64 = 200 << 20;
+const MAX_MEMORY: u64 = 200 << 20;
 
 fn connect(address: SocketAddr) -> TcpStream {
-    let stream = TcpStream::connect(address).expect("the door is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    let stream = TcpStream::connect(address).expect("the port is open");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     stream
 }
 
-/// Sends bytes and waits until the server closes the connection. Returns the answer.
+/// Sends bytes and waits until the server closes the connection. Returns the reply.
 fn until_closed(address: SocketAddr, says: &[u8]) -> Vec<u8> {
     let mut stream = connect(address);
     stream.write_all(says).expect("it is taken");
@@ -31,7 +31,7 @@ fn until_closed(address: SocketAddr, says: &[u8]) -> Vec<u8> {
     said
 }
 
-/// Sends commands like a normal Redis client. Returns the longest wait for an answer.
+/// Sends commands like a normal Redis client. Returns the longest wait for a reply.
 fn bystander(url: &str, long: Duration) -> Duration {
     let client = redis::Client::open(url).expect("the address is well formed");
     let mut redis = client.get_connection().expect("the node takes connections");
@@ -53,14 +53,14 @@ fn stays_connected(http: SocketAddr) {
     for pause in [0, 4] {
         std::thread::park_timeout(Duration::from_secs(pause));
         stream.write_all(b"GET /get/none HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("it is open");
-        let mut answer = Vec::new();
+        let mut reply = Vec::new();
         let mut bytes = [0; 1024];
-        while !answer.ends_with(b"}") {
+        while !reply.ends_with(b"}") {
             let count = stream.read(&mut bytes).expect("it is answered");
             assert!(count > 0, "the connection is closed");
-            answer.extend_from_slice(&bytes[..count]);
+            reply.extend_from_slice(&bytes[..count]);
         }
-        assert!(answer.starts_with(b"HTTP/1.1 404 "), "{}", String::from_utf8_lossy(&answer));
+        assert!(reply.starts_with(b"HTTP/1.1 404 "), "{}", String::from_utf8_lossy(&reply));
     }
 }
 
@@ -94,7 +94,7 @@ fn slow_and_silent_clients_are_disconnected() {
             scope.spawn(move || {
                 let begun = Instant::now();
                 let said = until_closed(address, says);
-                assert!(begun.elapsed() < PATIENCE, "{what} at {address}");
+                assert!(begun.elapsed() < TIMEOUT, "{what} at {address}");
                 let text = String::from_utf8_lossy(&said);
                 if what == "half a line" {
                     assert!(text.contains("a line must arrive within 20 s"), "{text}");
@@ -131,15 +131,15 @@ fn endless_requests_are_refused_in_bounded_memory() {
             assert_eq!(refused.status, 431, "{refused:?}");
             let mut stream = connect(cluster.lines_address(0));
             let _ = stream.write_all(&vec![b'{'; 17 << 20]);
-            let mut answer = String::new();
-            let read = BufReader::new(&stream).read_line(&mut answer);
-            let refused = answer.contains("a line has at most 8388608 bytes");
-            assert!(refused || read.is_err(), "{answer}");
+            let mut reply = String::new();
+            let read = BufReader::new(&stream).read_line(&mut reply);
+            let refused = reply.contains("a line has at most 8388608 bytes");
+            assert!(refused || read.is_err(), "{reply}");
         }
         assert!(served.join().is_ok(), "the bystander is served");
     });
     let peak = peak_bytes(cluster.process(0));
-    assert!(peak < before + MOST_MEMORY, "{} MiB, before {} MiB", peak >> 20, before >> 20);
+    assert!(peak < before + MAX_MEMORY, "{} MiB, before {} MiB", peak >> 20, before >> 20);
 }
 
 #[test]
@@ -163,10 +163,10 @@ fn a_key_may_look_like_a_path() {
     assert_eq!(refused.status, 400, "{refused:?}");
     let mut stream = connect(cluster.lines_address(0));
     stream.write_all(b"{\"command\": \"\xff\xfe\"}\nPUT \xff 1\n").expect("it is taken");
-    let mut answers = BufReader::new(stream).lines();
+    let mut replies = BufReader::new(stream).lines();
     for _ in 0..2 {
-        let answer = answers.next().expect("each line is answered").expect("as text");
-        assert!(answer.contains("a line must be UTF-8"), "{answer}");
+        let reply = replies.next().expect("each line is answered").expect("as text");
+        assert!(reply.contains("a line must be UTF-8"), "{reply}");
     }
 }
 
@@ -192,9 +192,9 @@ fn wrong_passwords_are_refused_counted_and_logged() {
     }
     let mut stream = connect(cluster.lines_address(0));
     stream.write_all(b"{\"command\": \"AUTH\", \"password\": \"wrong\"}\n{\"command\": \"GET\", \"key\": \"a\"}\n").expect("it is taken");
-    let mut answers = BufReader::new(stream).lines().map(|line| line.expect("it is text"));
-    assert!(answers.next().is_some_and(|line| line.contains("error")), "it is wrong");
-    assert!(answers.next().is_some_and(|line| line.contains("Authentication required")));
+    let mut replies = BufReader::new(stream).lines().map(|line| line.expect("it is text"));
+    assert!(replies.next().is_some_and(|line| line.contains("error")), "it is wrong");
+    assert!(replies.next().is_some_and(|line| line.contains("Authentication required")));
 
     // Two failed as a Redis client, seven over HTTP, and one by a line.
     redis::cmd("AUTH").arg("right").query::<()>(&mut redis).expect("it is right");

@@ -1,10 +1,10 @@
-//! The door for HTTP: the examples in `examples/d.txt`, the `OpenAPI` document, and requests that
-//! must fail.
+//! The listener for HTTP: the examples in `examples/d.txt`, the `OpenAPI` document, and requests
+//! that must fail.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, until};
 use driftless_tests::examples::{examples, matches};
 use driftless_tests::http::{Response, get, request};
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ fn put(address: SocketAddr, key: &str, value: &Value) {
 }
 
 #[test]
-fn the_examples_get_the_documented_answers() {
+fn the_examples_get_the_documented_replies() {
     let cluster = Cluster::start_steady(3, SEVERAL);
     all_are_known(&cluster);
     for example in examples(include_str!("examples/d.txt")) {
@@ -26,12 +26,12 @@ fn the_examples_get_the_documented_answers() {
         let (method, rest) = example.asked.split_once(' ').expect("a method stands before a path");
         let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
         let response = request(address, method, path, &[JSON], body.as_bytes());
-        let (status, body) = example.answer.split_once(' ').expect("a code stands before a body");
+        let (status, body) = example.reply.split_once(' ').expect("a code stands before a body");
         let expected = serde_json::from_str(body).expect("a body is JSON");
         let line = example.line;
-        let answer = response.json();
-        assert_eq!(response.status.to_string(), status, "d.txt:{line}: {answer}");
-        assert!(matches(&answer, &expected), "d.txt:{line}: {answer}");
+        let reply = response.json();
+        assert_eq!(response.status.to_string(), status, "d.txt:{line}: {reply}");
+        assert!(matches(&reply, &expected), "d.txt:{line}: {reply}");
     }
     collections_are_json(&cluster);
     keys_of_any_bytes(&cluster);
@@ -68,9 +68,9 @@ fn gossip_is_not_believed(cluster: &Cluster) {
     }
     let all = get(cluster.http_address(1), "/membership").json();
     let one = json!({"addr": cluster.http_address(1), "status": "dead"});
-    for answer in [post("/gossip", &all).json(), post("/heartbeat", &one).json()] {
-        assert_eq!(answer["membership"].as_object().map(serde_json::Map::len), Some(3), "{answer}");
-        assert_ne!(answer["membership"]["node-2"]["status"], "dead");
+    for reply in [post("/gossip", &all).json(), post("/heartbeat", &one).json()] {
+        assert_eq!(reply["membership"].as_object().map(serde_json::Map::len), Some(3), "{reply}");
+        assert_ne!(reply["membership"]["node-2"]["status"], "dead");
     }
 }
 
@@ -319,8 +319,8 @@ fn the_dashboard_gets_events_about_every_node(cluster: &Cluster) {
         "nothing from elsewhere"
     );
 
-    let mut stream = TcpStream::connect(address).expect("the door is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    let mut stream = TcpStream::connect(address).expect("the port is open");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     let head = format!("GET /live HTTP/1.1\r\nhost: {address}\r\n\r\n");
     stream.write_all(head.as_bytes()).expect("the node listens");
     let mut lines = BufReader::new(stream).lines();
@@ -363,12 +363,12 @@ fn invalid_requests_are_refused(cluster: &Cluster) {
     ] {
         assert!(codes.contains(&what.status), "{what:?}");
     }
-    let mut stream = TcpStream::connect(address).expect("the door is open");
+    let mut stream = TcpStream::connect(address).expect("the port is open");
     let _ =
         stream.write_all(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 no HTTP at all\r\n\r\n");
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 400"), "{answer:?}");
+    let mut reply = Vec::new();
+    let _ = stream.read_to_end(&mut reply);
+    assert!(reply.is_empty() || reply.starts_with(b"HTTP/1.1 400"), "{reply:?}");
     assert_eq!(get(address, "/health/live").status, 200, "other clients are served");
 }
 

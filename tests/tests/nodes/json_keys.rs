@@ -39,17 +39,17 @@ fn a_write_with_many_matches_takes_little_memory_also_in_a_replay() {
     let zeros = json!(vec![0; MATCHES as usize]).to_string();
     let mut own = client(&cluster, 0);
     cmd("JSON.SET").arg(&["d", "$", &zeros]).exec(&mut own).unwrap();
-    let most = cluster.most_memory(0) + 64 * MATCHES;
+    let max = cluster.max_memory(0) + 64 * MATCHES;
     for line in ["JSON.NUMINCRBY d $[*] 1", "JSON.MERGE d $[*] {}", "JSON.SET d $[*] 7"] {
         let mut words = line.split(' ');
         cmd(words.next().unwrap()).arg(words.collect::<Vec<_>>()).exec(&mut own).unwrap();
-        assert!(cluster.most_memory(0) < most, "{line}: {} bytes", cluster.most_memory(0));
+        assert!(cluster.max_memory(0) < max, "{line}: {} bytes", cluster.max_memory(0));
     }
     cluster.kill(0);
     cluster.restart(0);
     let last = || cmd("JSON.GET").arg(&["d", "[-1]"]).query(&mut client(&cluster, 0)).ok();
     assert_eq!(until::<String>("the log is applied", last), "7");
-    assert!(cluster.most_memory(0) < most, "the replay: {} bytes", cluster.most_memory(0));
+    assert!(cluster.max_memory(0) < max, "the replay: {} bytes", cluster.max_memory(0));
 }
 
 #[test]
@@ -228,7 +228,7 @@ impl Site {
 }
 
 #[test]
-fn each_door_shows_a_document_with_its_own_digits() {
+fn each_listener_shows_a_document_with_its_own_digits() {
     let cluster = Cluster::start(1, &[]);
     let http = cluster.http_address(0);
     let client = &mut client(&cluster, 0);

@@ -6,7 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use driftless::proto::key_range_client::KeyRangeClient;
 use driftless::proto::{KeyBound, KeyRangeRequest};
 use driftless_client::Client;
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::info::connect;
 use driftless_tests::load::Load;
@@ -80,7 +80,7 @@ impl Pager {
 
 fn open(cluster: &Cluster) -> Connection {
     let connection = connect(&cluster.url(0)).expect("the node runs");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     connection
 }
 

@@ -1,25 +1,25 @@
-//! The door for lines: the examples in `examples/b.txt` and `c.txt`, against a real cluster.
+//! The listener for lines: the examples in `examples/b.txt` and `c.txt`, against a real cluster.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, until};
 use driftless_tests::examples::{examples, matches};
 use driftless_tests::info::leader;
 use serde_json::{Value, json};
 
 use crate::cluster_mode::counted;
 
-/// A client of the door.
+/// A client of the listener.
 struct Client {
     reader: BufReader<TcpStream>,
 }
 
 impl Client {
     fn new(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).expect("the door is open");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        let stream = TcpStream::connect(address).expect("the port is open");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         Self { reader: BufReader::new(stream) }
     }
 
@@ -27,13 +27,13 @@ impl Client {
         let stream = self.reader.get_mut();
         stream.write_all(line).expect("the node listens");
         stream.write_all(b"\n").expect("the node listens");
-        self.answer()
+        self.reply()
     }
 
-    fn answer(&mut self) -> String {
-        let mut answer = String::new();
-        self.reader.read_line(&mut answer).expect("the node answers in time");
-        answer
+    fn reply(&mut self) -> String {
+        let mut reply = String::new();
+        self.reader.read_line(&mut reply).expect("the node answers in time");
+        reply
     }
 
     fn ask(&mut self, line: &str) -> Value {
@@ -42,7 +42,7 @@ impl Client {
 }
 
 #[test]
-fn the_examples_get_the_documented_answers() {
+fn the_examples_get_the_documented_replies() {
     let cluster = Cluster::start_steady(3, SEVERAL);
     let mut clients: Vec<_> = (0..3).map(|at| Client::new(cluster.lines_address(at))).collect();
     let files =
@@ -50,17 +50,17 @@ fn the_examples_get_the_documented_answers() {
     for (file, text) in files {
         let begun = Instant::now();
         for example in examples(text) {
-            let mut answer = clients[example.node].ask(example.asked);
-            let expected: Value = serde_json::from_str(example.answer).expect("an answer is JSON");
+            let mut reply = clients[example.node].ask(example.asked);
+            let expected: Value = serde_json::from_str(example.reply).expect("an answer is JSON");
             // A TTL falls with each whole second that the examples have taken.
-            if let (Some(left), Some(set)) = (answer["ttl"].as_u64(), expected["ttl"].as_u64())
+            if let (Some(left), Some(set)) = (reply["ttl"].as_u64(), expected["ttl"].as_u64())
                 && (left..=left + begun.elapsed().as_secs()).contains(&set)
             {
-                answer["ttl"] = set.into();
+                reply["ttl"] = set.into();
             }
             let line = example.line;
             let asked = example.asked;
-            assert!(matches(&answer, &expected), "{file}:{line}: {asked}: {answer}");
+            assert!(matches(&reply, &expected), "{file}:{line}: {asked}: {reply}");
         }
     }
     collections_are_json(&cluster, &mut clients[0]);
@@ -84,8 +84,8 @@ fn a_write_with_options_of_redis_never_succeeds_without_them() {
         r#"{"command":"SET","key":"lock","value":"a","EX":30}"#,
         r#"{"command":"EXPIRE","key":"lock","ttl":30,"gt":true}"#,
     ] {
-        let answer = client.ask(line);
-        assert!(answer["message"].as_str().is_some_and(|it| it.contains("args")), "{answer}");
+        let reply = client.ask(line);
+        assert!(reply["message"].as_str().is_some_and(|it| it.contains("args")), "{reply}");
         assert_eq!(client.ask("GET lock")["status"], "ERROR", "{line}");
     }
     for value in ["nx", "get my ex back", r#""a NX EX 30""#, r#"{"note": "a NX b"}"#] {
@@ -164,19 +164,19 @@ fn all_clients_see_the_same_value(cluster: &Cluster, client: &mut Client) {
 fn invalid_lines_are_refused(cluster: &Cluster) {
     let mut client = Client::new(cluster.lines_address(0));
     for line in [&b"\xff\xfe"[..], b"{\"command\": 1}", b"{\"", b"GET a b", b"SET"] {
-        let answer = client.line(line);
-        assert!(answer.to_ascii_lowercase().contains("\"status\":\"error\""), "{answer}");
+        let reply = client.line(line);
+        assert!(reply.to_ascii_lowercase().contains("\"status\":\"error\""), "{reply}");
     }
     // A line without an end is refused before it uses much memory.
     let mut endless = Client::new(cluster.lines_address(0));
-    let piece = vec![b'x'; 1 << 20];
+    let chunk = vec![b'x'; 1 << 20];
     for _ in 0..16 {
-        if endless.reader.get_mut().write_all(&piece).is_err() {
+        if endless.reader.get_mut().write_all(&chunk).is_err() {
             break;
         }
     }
-    assert!(endless.answer().contains("a line has at most"), "the answer names the limit");
-    assert_eq!(endless.answer(), "", "the connection is closed");
+    assert!(endless.reply().contains("a line has at most"), "the answer names the limit");
+    assert_eq!(endless.reply(), "", "the connection is closed");
     assert_eq!(client.ask("PING")["status"], "OK", "other clients are served");
 }
 
@@ -195,7 +195,7 @@ fn a_follower_can_reject_commands() {
             json!({"status": "ERROR", "message": message})
         };
         // A follower may not know its leader yet.
-        let asked = || Some(client.ask("SET k v")).filter(|answer| *answer == expected);
+        let asked = || Some(client.ask("SET k v")).filter(|reply| *reply == expected);
         until("a follower knows its leader", asked);
     }
 }
@@ -242,8 +242,8 @@ fn a_json_request_needs_no_line_break() {
     let set = json!({"command": "SET", "key": "k", "value": "}".repeat(100_000)});
     let length = json!({"command": "STRLEN", "key": "k"});
     client.reader.get_mut().write_all(format!("{set}{length:#}").as_bytes()).unwrap();
-    assert!(client.answer().contains("Key set successfully"));
-    assert!(client.answer().contains(r#""result":100000"#));
+    assert!(client.reply().contains("Key set successfully"));
+    assert!(client.reply().contains(r#""result":100000"#));
     assert_eq!(client.ask("\r\nPING")["message"], "PONG", "a late line break gets no reply");
 }
 

@@ -4,8 +4,8 @@
 //! that no other test uses.
 #![cfg(not(madsim))]
 
-mod answers;
 mod as_written;
+mod replies;
 // macOS cannot cap the memory of a process.
 mod aggregates;
 #[cfg(target_os = "linux")]
@@ -26,7 +26,6 @@ mod demo;
 mod deployed;
 mod disk;
 mod documents;
-mod doors;
 mod drift;
 mod engines;
 mod eventual;
@@ -34,6 +33,7 @@ mod forgotten;
 mod growth;
 mod grpc;
 mod guards;
+mod headroom;
 mod help;
 mod hostile;
 mod http;
@@ -52,12 +52,12 @@ mod naming;
 mod nonsense;
 mod probes;
 mod prompt;
+mod protocols;
 mod recording;
 mod redis_cli;
 mod redis_server;
 mod releases;
 mod restore;
-mod room;
 mod routine;
 mod search;
 mod settings;

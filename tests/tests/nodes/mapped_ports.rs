@@ -5,7 +5,8 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::thread::spawn;
 
-use driftless::{calendar, clock};
+use driftless::calendar;
+use driftless::system::clock;
 use driftless_tests::cluster::{Cluster, binary, free_port, until};
 use driftless_tests::info::connect;
 use redis::Commands as _;

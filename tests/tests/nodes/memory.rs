@@ -11,7 +11,7 @@ use redis::{Commands, Connection};
 const VALUE: usize = 100_000;
 const COUNT: usize = 1_000;
 /// Bytes by which a node may grow with one such client at each node. Each client requests 100 MB.
-const MOST_GROWTH: u64 = 40 << 20;
+const MAX_GROWTH: u64 = 40 << 20;
 
 fn connect(cluster: &Cluster, at: usize) -> Connection {
     let client = redis::Client::open(cluster.url(at)).expect("the address is well formed");
@@ -35,9 +35,9 @@ fn the_memory_of_removed_keys_returns_to_the_system() {
         client.set::<_, _, ()>(key, &value).expect("SET works");
     }
     let resident = || resident_bytes(cluster.process(0));
-    let most = resident() - (COUNT * VALUE / 2) as u64;
+    let max = resident() - (COUNT * VALUE / 2) as u64;
     client.flushall::<()>().expect("FLUSHALL works");
-    until("half of the memory has returned", || (resident() < most).then_some(()));
+    until("half of the memory has returned", || (resident() < max).then_some(()));
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_client_that_does_not_read_uses_bounded_memory() {
         other.set::<_, _, ()>("large", &value).expect("SET works");
         assert_eq!(other.get::<_, String>("large").expect("GET works"), value);
     }
-    let before: Vec<u64> = (0..3).map(|at| cluster.most_memory(at)).collect();
+    let before: Vec<u64> = (0..3).map(|at| cluster.max_memory(at)).collect();
     let greedy: Vec<TcpStream> = (0..3).map(|at| greedy(&cluster, at)).collect();
 
     let begun = Instant::now();
@@ -62,19 +62,19 @@ fn a_client_that_does_not_read_uses_bounded_memory() {
     }
     assert!(begun.elapsed() < Duration::from_secs(30), "others wait: {:?}", begun.elapsed());
 
-    // If the clients read after all, they get every answer.
+    // If the clients read after all, they get every reply.
     let expected = format!("${VALUE}\r\n{value}\r\n");
     for stream in greedy {
         let mut stream = BufReader::new(stream);
-        let mut answer = vec![0; expected.len()];
+        let mut reply = vec![0; expected.len()];
         for number in 0..COUNT {
-            stream.read_exact(&mut answer).expect("every command is answered");
-            assert!(answer == expected.as_bytes(), "answer {number} is the value");
+            stream.read_exact(&mut reply).expect("every command is answered");
+            assert!(reply == expected.as_bytes(), "answer {number} is the value");
         }
     }
     for (at, before) in before.into_iter().enumerate() {
-        let growth = cluster.most_memory(at) - before;
-        assert!(growth < MOST_GROWTH, "node {} grew by {growth} bytes", at + 1);
+        let growth = cluster.max_memory(at) - before;
+        assert!(growth < MAX_GROWTH, "node {} grew by {growth} bytes", at + 1);
     }
 }
 
@@ -105,8 +105,8 @@ fn a_start_with_accept_loss_does_not_hold_the_whole_log() {
     let [salvaging, usual] = [&["--accept-loss"][..], &[]].map(|arguments| {
         let cluster = Cluster::start_on(Some(&data), 1, arguments);
         assert_eq!(connect(&cluster, 0).strlen::<_, usize>("key").expect("it serves"), VALUE);
-        cluster.most_memory(0)
+        cluster.max_memory(0)
     });
     std::fs::remove_dir_all(&data).expect("the directory is there");
-    assert!(salvaging < usual + MOST_GROWTH, "{salvaging} bytes instead of {usual}");
+    assert!(salvaging < usual + MAX_GROWTH, "{salvaging} bytes instead of {usual}");
 }

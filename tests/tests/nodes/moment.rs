@@ -21,18 +21,18 @@ fn open(cluster: &Cluster, at: usize) -> Connection {
     })
 }
 
-/// Sends a command. Returns its answer or its error, as text.
+/// Sends a command. Returns its reply or its error, as text.
 fn send(connection: &mut Connection, words: &[&str]) -> String {
     match redis::cmd(words[0]).arg(&words[1..]).query::<Value>(connection) {
-        Ok(answer) => format!("{answer:?}"),
+        Ok(reply) => format!("{reply:?}"),
         Err(error) => error.to_string(),
     }
 }
 
 fn check(connection: &mut Connection, story: &[(&str, &str)]) {
     for (line, part) in story {
-        let answer = send(connection, &line.split(' ').collect::<Vec<_>>());
-        assert!(answer.contains(part), "{line}: {answer}");
+        let reply = send(connection, &line.split(' ').collect::<Vec<_>>());
+        assert!(reply.contains(part), "{line}: {reply}");
     }
 }
 
@@ -56,11 +56,11 @@ fn step_of(teller: u64, step: u64) -> (String, i64) {
 }
 
 /// The number of steps of a teller after which its accounts were as a cluster has them.
-fn steps_shown(connection: &mut Connection, teller: u64, most: u64) -> Option<u64> {
+fn steps_shown(connection: &mut Connection, teller: u64, max: u64) -> Option<u64> {
     let names: Vec<String> = (0..ACCOUNTS).map(|step| step_of(teller, step).0).collect();
     let shown: Vec<Option<i64>> = redis::cmd("MGET").arg(&names).query(connection).unwrap();
     let mut balances = vec![None; names.len()];
-    (0..=most).find(|step| {
+    (0..=max).find(|step| {
         let is_equal = balances == shown;
         *balances[(step % ACCOUNTS) as usize].get_or_insert(0) += step_of(teller, *step).1;
         is_equal

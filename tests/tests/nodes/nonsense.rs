@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use driftless::link::{Admission, Hello};
 use driftless::settings::{Flags, RingSummary, Settings};
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_core::{EngineId, NodeId};
 use driftless_sim::testing::by_volume;
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::info::connect;
 use driftless_tests::process::peak_bytes;
 use redis::Commands as _;
 
 /// Bytes by which the peak memory of a node may grow. A single command may have 64 MiB.
-const MOST_MEMORY: u64 = 256 << 20;
+const MAX_MEMORY: u64 = 256 << 20;
 /// Concurrent connections that send the same bytes, and those at full volume. Even the few would
 /// pass that growth if the node reserved the greatest length for each.
 const FEW_AT_ONCE: usize = 5;
@@ -71,8 +71,8 @@ impl Bystander {
 }
 
 fn noise(length: usize, seed: u64) -> Vec<u8> {
-    let mut chance = Chance::new(Seed::from_number(seed), 0);
-    (0..length).map(|_| chance.bits() as u8).collect()
+    let mut rng = Rng::new(Seed::from_number(seed), 0);
+    (0..length).map(|_| rng.bits() as u8).collect()
 }
 
 /// The `Hello` of another node in the same cluster.
@@ -138,7 +138,7 @@ fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
     for _ in 0..by_volume(FEW_AT_ONCE, AT_ONCE) {
         let mut stream = TcpStream::connect(address).expect("the node takes connections");
         stream.set_write_timeout(Some(Duration::from_secs(5))).expect("a timeout can be set");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         // The node may close the connection before all bytes are sent.
         let _ = stream.write_all(bytes);
         streams.push(stream);
@@ -146,15 +146,15 @@ fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
     streams
 }
 
-/// Reads the answer until either side closes the connection.
-fn read_answer(mut stream: TcpStream) -> Vec<u8> {
-    let mut answer = Vec::new();
+/// Reads the reply until either side closes the connection.
+fn read_reply(mut stream: TcpStream) -> Vec<u8> {
+    let mut reply = Vec::new();
     let _ = stream.shutdown(std::net::Shutdown::Write);
-    if let Err(error) = stream.read_to_end(&mut answer) {
+    if let Err(error) = stream.read_to_end(&mut reply) {
         let kind = error.kind();
         assert_eq!(kind, std::io::ErrorKind::ConnectionReset, "the node closes the connection");
     }
-    answer
+    reply
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn invalid_bytes_on_any_port_are_refused_while_others_are_served() {
     bystanders.iter().for_each(Bystander::is_served);
     let before = peak_bytes(cluster.process(0));
     for (what, bytes) in nonsense(&cluster) {
-        // The first bytes of an answer, if there is one.
+        // The first bytes of a reply, if there is one.
         let ports: [(SocketAddr, &[u8]); 6] = [
             (cluster.address(0), b"-"),
             (cluster.cluster_address(0), b"-"),
@@ -180,17 +180,16 @@ fn invalid_bytes_on_any_port_are_refused_while_others_are_served() {
             let streams = send(address, if is_lines { first_lines(&bytes) } else { &bytes });
             bystanders.iter().for_each(Bystander::is_served);
             for stream in streams {
-                let answer = read_answer(stream);
-                // Every door answers the `Hello` of a node.
-                let expected = answer.is_empty()
-                    || answer.starts_with(complaint)
-                    || answer.starts_with(b"DRFT");
-                assert!(expected, "{what}: {address} answered {answer:02x?}");
+                let reply = read_reply(stream);
+                // Every listener answers the `Hello` of a node.
+                let expected =
+                    reply.is_empty() || reply.starts_with(complaint) || reply.starts_with(b"DRFT");
+                assert!(expected, "{what}: {address} answered {reply:02x?}");
             }
         }
     }
     let peak = peak_bytes(cluster.process(0));
-    assert!(peak < before + MOST_MEMORY, "{} MiB, before {} MiB", peak >> 20, before >> 20);
+    assert!(peak < before + MAX_MEMORY, "{} MiB, before {} MiB", peak >> 20, before >> 20);
     bystanders.into_iter().for_each(Bystander::stop);
 }
 
@@ -211,6 +210,6 @@ fn invalid_datagrams_do_no_harm() {
     }
     bystander.is_served();
     let peak = peak_bytes(cluster.process(0));
-    assert!(peak < before + MOST_MEMORY, "{} MiB, before {} MiB", peak >> 20, before >> 20);
+    assert!(peak < before + MAX_MEMORY, "{} MiB, before {} MiB", peak >> 20, before >> 20);
     bystander.stop();
 }

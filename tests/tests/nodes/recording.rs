@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 
 use driftless_recording::{Blocks, Entry, Input, first_line, frame};
 use driftless_tests::cargo::build;
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use driftless_tests::load::Load;
@@ -65,7 +65,7 @@ fn send(connection: &mut Connection, line: &str) -> redis::RedisResult<Value> {
 
 fn open(cluster: &Cluster, at: usize) -> Connection {
     let connection = until("the node takes a connection", || connect(&cluster.url(at)).ok());
-    connection.set_read_timeout(Some(PATIENCE)).unwrap();
+    connection.set_read_timeout(Some(TIMEOUT)).unwrap();
     connection
 }
 
@@ -76,9 +76,9 @@ fn many_commands(cluster: &Cluster, at: usize) {
     let mut connection = open(cluster, at);
     for line in COMMANDS {
         // Leaders may change under the load.
-        let answer = send(&mut connection, line).map(drop);
-        let code = answer.as_ref().map_or_else(|error| error.code(), |()| Some("OK"));
-        assert!(code.is_some_and(|code| code != "ERR"), "{line}: {answer:?}");
+        let reply = send(&mut connection, line).map(drop);
+        let code = reply.as_ref().map_or_else(|error| error.code(), |()| Some("OK"));
+        assert!(code.is_some_and(|code| code != "ERR"), "{line}: {reply:?}");
     }
     get(cluster.http_address(at), "/get/a");
 }
@@ -124,7 +124,7 @@ fn three_nodes_replay_to_the_same_hash_across_a_kill_and_a_restart() {
         send(&mut connect(&cluster.url(1)).ok()?, "AUTH alice swordfish").ok()
     });
     (0..3).for_each(|at| many_commands(&cluster, at));
-    // Connections go to the engines in turn, so one of these gets a long answer from the other one.
+    // Connections go to the engines in turn, so one of these gets a long reply from the other one.
     for mut connection in [0, 0, 1, 1, 2, 2].map(|at| open(&cluster, at)) {
         until("a large set is read", || send(&mut connection, "SMEMBERS {k}big").ok());
     }
@@ -149,7 +149,7 @@ fn three_nodes_replay_to_the_same_hash_across_a_kill_and_a_restart() {
 
     let runs = ["node1-run1", "node2-run1", "node3-run1", "node3-run2"].map(|it| folder.join(it));
     let is_large =
-        |it: &Entry<'_>| matches!(it, Entry::Piece { bytes, .. } if bytes.len() > 300_000);
+        |it: &Entry<'_>| matches!(it, Entry::Chunk { bytes, .. } if bytes.len() > 300_000);
     assert!(has_entry(&runs[3..], is_large), "the restart reads the disk");
     assert!(has_entry(&runs, |it| matches!(it, Entry::WorkDone(_))), "long commands");
     assert!(has_entry(&runs, |it| matches!(it, Entry::Passed(_))), "for other engines");

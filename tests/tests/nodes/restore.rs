@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use driftless::calendar::{parse, show};
-use driftless::clock;
+use driftless::system::clock;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::info::connect;

@@ -46,11 +46,11 @@ impl Clients<'_> {
         until("a node answers", || {
             let at = nodes.next()?;
             let mut client = self.open[at].take().or_else(|| connect(&self.urls[at]).ok())?;
-            let answer = command.query(&mut client);
-            let answer = answer.inspect_err(|it| assert_ne!(it.code(), Some("ERR"), "{it}"));
-            let answer = answer.ok()?;
+            let reply = command.query(&mut client);
+            let reply = reply.inspect_err(|it| assert_ne!(it.code(), Some("ERR"), "{it}"));
+            let reply = reply.ok()?;
             self.open[at] = Some(client);
-            Some((answer, at))
+            Some((reply, at))
         })
     }
 }
@@ -317,8 +317,8 @@ fn slow_queries_hold_up_no_other_query_no_long_command_and_no_write() {
         (clients.to_lowercase().matches("cmd=ft.search").count() == QUERIES).then_some(())
     });
 
-    let least: Vec<u32> = command("SORT numbers LIMIT 0 1").query(&mut writer).unwrap();
-    assert_eq!(least, [0]);
+    let min: Vec<u32> = command("SORT numbers LIMIT 0 1").query(&mut writer).unwrap();
+    assert_eq!(min, [0]);
     let () = writer.set("other", 1).unwrap();
     // This one is too long for a turn, but not slow.
     let pair = cmd("FT.SEARCH").arg(&["texts", "\"ab ab\"", "LIMIT", "0", "0"]).query(&mut writer);

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use driftless::settings::{ROWS, find};
-use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, binary, until};
 use redis::{Connection, ErrorKind};
 
 use crate::restore::{expect, run};
@@ -26,24 +26,24 @@ fn set(connection: &mut Connection, name: &str, value: &str) {
 
 fn stream(address: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(address).expect("the system takes the connection");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     stream
 }
 
-/// Sends PING to the port for Redis clients. The answer is empty if the node closes the connection.
+/// Sends PING to the port for Redis clients. The reply is empty if the node closes the connection.
 fn ping(address: SocketAddr) -> (TcpStream, String) {
     let mut stream = stream(address);
-    let mut answer = Vec::new();
+    let mut reply = Vec::new();
     let mut bytes = [0; 64];
     // The node may close the connection before the command arrives.
     let _ = stream.write_all(b"PING\r\n");
-    while !answer.ends_with(b"\r\n") {
+    while !reply.ends_with(b"\r\n") {
         match stream.read(&mut bytes) {
-            Ok(count @ 1..) => answer.extend_from_slice(&bytes[..count]),
+            Ok(count @ 1..) => reply.extend_from_slice(&bytes[..count]),
             _ => break,
         }
     }
-    (stream, String::from_utf8(answer).expect("it is text"))
+    (stream, String::from_utf8(reply).expect("it is text"))
 }
 
 #[test]
@@ -111,40 +111,40 @@ fn maxclients_takes_effect_at_once() {
     set(&mut operator, "maxclients", "6");
     // Each of the two engines accepts three clients. The operator is one of them.
     let mut all: Vec<_> = (0..40).map(|_| ping(cluster.address(0))).collect();
-    all.retain(|(_, answer)| answer == "+PONG\r\n");
+    all.retain(|(_, reply)| reply == "+PONG\r\n");
     assert!((1..=5).contains(&all.len()), "{} were let in", all.len());
     set(&mut operator, "maxclients", "100");
     let more: Vec<_> = (0..20).map(|_| ping(cluster.address(0))).collect();
-    assert!(more.iter().all(|(_, answer)| answer == "+PONG\r\n"), "{more:?}");
+    assert!(more.iter().all(|(_, reply)| reply == "+PONG\r\n"), "{more:?}");
     assert!(all.len() + more.len() > 6);
 
     // At the other ports, surplus clients wait.
     set(&mut operator, "maxclients", "2");
     let say = |caller: &mut TcpStream| caller.write_all(b"PING\n").expect("it is taken");
-    let answered = |caller: &mut TcpStream| caller.read(&mut [0; 100]).is_ok_and(|count| count > 0);
+    let replied = |caller: &mut TcpStream| caller.read(&mut [0; 100]).is_ok_and(|count| count > 0);
     let mut callers: Vec<_> = (0..3).map(|_| stream(cluster.lines_address(0))).collect();
     for caller in &mut callers {
         say(caller);
     }
-    assert!(answered(&mut callers[0]) && answered(&mut callers[1]));
+    assert!(replied(&mut callers[0]) && replied(&mut callers[1]));
     callers[2].set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout can be set");
-    assert!(!answered(&mut callers[2]), "there are two places");
-    callers[2].set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    assert!(!replied(&mut callers[2]), "there are two places");
+    callers[2].set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     set(&mut operator, "maxclients", "3");
-    assert!(answered(&mut callers[2]), "there is a third one now");
+    assert!(replied(&mut callers[2]), "there is a third one now");
 }
 
 #[test]
 fn client_output_bytes_takes_effect_at_once() {
     const VALUE_BYTES: usize = 3 << 20;
-    const ANSWERS: usize = 20;
+    const REPLIES: usize = 20;
     let cluster = Cluster::start(1, &[]);
     let mut operator = connect(&cluster);
     let value = vec![b'v'; VALUE_BYTES];
     redis::cmd("SET").arg("k").arg(&value).exec(&mut operator).expect("it is set");
     let ask = || {
         let mut stream = stream(cluster.address(0));
-        let commands = "GET k\r\n".repeat(ANSWERS) + "QUIT\r\n";
+        let commands = "GET k\r\n".repeat(REPLIES) + "QUIT\r\n";
         stream.write_all(commands.as_bytes()).expect("it is taken");
         stream
     };
@@ -153,7 +153,7 @@ fn client_output_bytes_takes_effect_at_once() {
         let _ = stream.read_to_end(&mut all);
         all.len()
     };
-    assert!(read(ask()) > ANSWERS * VALUE_BYTES, "256 MB may be left unread");
+    assert!(read(ask()) > REPLIES * VALUE_BYTES, "256 MB may be left unread");
     set(&mut operator, "client-output-bytes", "1048576");
     let slow = ask();
     // The client reads nothing until the node disconnects it. Only the operator remains.
@@ -161,7 +161,7 @@ fn client_output_bytes_takes_effect_at_once() {
         let info: String = redis::cmd("INFO").arg("clients").query(&mut operator).expect("INFO");
         info.contains("connected_clients:1\r\n").then_some(())
     });
-    assert!(read(slow) < ANSWERS * VALUE_BYTES);
+    assert!(read(slow) < REPLIES * VALUE_BYTES);
 }
 
 #[test]

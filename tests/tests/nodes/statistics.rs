@@ -138,7 +138,7 @@ fn use_grpc(cluster: &Cluster) {
 }
 
 #[test]
-fn a_request_counts_once_at_every_door() {
+fn a_request_counts_once_at_every_listener() {
     for flags in [&[][..], &["--eventual=0"]] {
         let mut observed = Observed::start(flags);
         observed.check(&[], 0, look_at_the_node);
@@ -201,7 +201,7 @@ fn a_read_counts_with_the_time_of_its_turn() {
 }
 
 #[test]
-fn users_cannot_send_what_is_reserved_for_doors() {
+fn users_cannot_send_what_is_reserved_for_listeners() {
     let cluster = Cluster::start_steady(1, &[]);
     let client = &mut connect(&cluster.url(0)).unwrap();
     for (line, wanted) in [

@@ -7,7 +7,7 @@ mod undo;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::http::{Kept, get, request};
 use driftless_tests::info::connect;
 use redis::Connection;
@@ -60,7 +60,7 @@ fn the_smallest_sample_misses_no_large_key() {
 /// The first message that the page of a user gets.
 fn live(http: SocketAddr, login: &str) -> Value {
     let mut stream = TcpStream::connect(http).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     // This version of HTTP has no chunks.
     write!(stream, "GET /live HTTP/1.0\r\nauthorization: Bearer {login}\r\n\r\n").unwrap();
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);

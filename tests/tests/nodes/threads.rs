@@ -10,7 +10,7 @@ const VARIABLE: &str = "RUST_TEST_THREADS";
 const THREADS_PER_CORE: usize = 2;
 const FEWEST_THREADS: usize = 4;
 /// All nodes share one disk, however many cores the machine has.
-const MOST_THREADS: usize = 16;
+const MAX_THREADS: usize = 16;
 
 #[used]
 #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
@@ -20,7 +20,7 @@ static BEFORE_MAIN: extern "C" fn() = choose_threads;
 extern "C" fn choose_threads() {
     if env::var_os(VARIABLE).is_none() {
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        let threads = (THREADS_PER_CORE * cores).clamp(FEWEST_THREADS, MOST_THREADS);
+        let threads = (THREADS_PER_CORE * cores).clamp(FEWEST_THREADS, MAX_THREADS);
         // SAFETY: before `main`, no other thread exists that could read the environment.
         unsafe { env::set_var(VARIABLE, threads.to_string()) };
     }

@@ -1,4 +1,4 @@
-//! TLS at every door and between nodes: only valid certificates are accepted.
+//! TLS at every listener and between nodes: only valid certificates are accepted.
 
 mod balanced;
 mod half_close;
@@ -19,10 +19,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use driftless::answer::{Answer, put_command};
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::{GetRequest, SetRequest};
-use driftless_tests::cluster::{Cluster, IO_THREADS, PATIENCE, binary, until};
+use driftless::reply::{Reply, put_command};
+use driftless_tests::cluster::{Cluster, IO_THREADS, TIMEOUT, binary, until};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     date_time_ymd,
@@ -150,7 +150,7 @@ fn config(trusted: &Authority, shown: Option<&Pair>, name: &str) -> Arc<ClientCo
 
 fn connect(address: SocketAddr, config: &Arc<ClientConfig>) -> io::Result<Tls> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let name = ServerName::try_from("localhost").expect("it is a name");
     let mut session =
         ClientConnection::new(config.clone(), name).expect("the configuration is valid");
@@ -168,14 +168,14 @@ fn is_refused(address: SocketAddr, config: &Arc<ClientConfig>) -> bool {
     !matches!(stream.read(&mut [0; 16]), Ok(1..))
 }
 
-fn redis(stream: &mut Tls, command: &[&str]) -> Answer {
+fn redis(stream: &mut Tls, command: &[&str]) -> Reply {
     let mut bytes = Vec::new();
     put_command(&mut bytes, command);
     stream.write_all(&bytes).expect("the node listens");
     bytes.clear();
     loop {
-        if let Some((answer, _)) = Answer::parse(&bytes).expect("it is an answer") {
-            return answer;
+        if let Some((reply, _)) = Reply::parse(&bytes).expect("it is an answer") {
+            return reply;
         }
         let mut more = [0; 4_096];
         let count = stream.read(&mut more).expect("the node answers in time");
@@ -184,25 +184,25 @@ fn redis(stream: &mut Tls, command: &[&str]) -> Answer {
     }
 }
 
-/// Sends an HTTP request and returns the answer with its head. Stops early after the text `until`.
+/// Sends an HTTP request and returns the reply with its head. Stops early after the text `until`.
 fn http(address: SocketAddr, config: &Arc<ClientConfig>, path: &str, until: &str) -> String {
-    let stream = connect(address, config).expect("the door is open");
+    let stream = connect(address, config).expect("the port is open");
     let mut stream = BufReader::new(stream);
     let head = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
     stream.get_mut().write_all(head.as_bytes()).expect("the node listens");
-    let mut answer = String::new();
+    let mut reply = String::new();
     loop {
-        let count = stream.read_line(&mut answer).expect("the node answers");
-        if count == 0 || answer.contains(until) {
-            return answer;
+        let count = stream.read_line(&mut reply).expect("the node answers");
+        if count == 0 || reply.contains(until) {
+            return reply;
         }
     }
 }
 
 /// Checks that the server closes a connection without TLS, and sends at most a hint.
 fn assert_plain_text_is_refused(address: SocketAddr, text: &[u8]) {
-    let mut stream = TcpStream::connect(address).expect("the door is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    let mut stream = TcpStream::connect(address).expect("the port is open");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     stream.write_all(text).expect("the system takes a few bytes");
     let mut reply = String::new();
     match stream.read_to_string(&mut reply) {
@@ -233,8 +233,8 @@ fn handshakes_that_time_out_are_logged_sparingly() {
     let authority = Authority::new("ours");
     let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[]);
     let stall = |_| {
-        let mut stream = TcpStream::connect(cluster.address(0)).expect("the door is open");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        let mut stream = TcpStream::connect(cluster.address(0)).expect("the port is open");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         stream.write_all(&[0x16, 3, 1, 1]).expect("the system takes a few bytes");
         stream
     };
@@ -249,7 +249,7 @@ fn handshakes_that_time_out_are_logged_sparingly() {
 }
 
 #[test]
-fn every_door_serves_clients_with_a_certificate() {
+fn every_listener_serves_clients_with_a_certificate() {
     let place = Place::new();
     let authority = Authority::new("ours");
     let arguments = arguments(&place, &authority, &authority.node());
@@ -257,16 +257,16 @@ fn every_door_serves_clients_with_a_certificate() {
     let client = authority.client();
     let plain = config(&authority, Some(&client), "");
 
-    let mut stream = connect(cluster.address(0), &plain).expect("the door is open");
-    assert_eq!(redis(&mut stream, &["SET", "a", "1"]), Answer::Simple("OK".to_owned()));
+    let mut stream = connect(cluster.address(0), &plain).expect("the port is open");
+    assert_eq!(redis(&mut stream, &["SET", "a", "1"]), Reply::Simple("OK".to_owned()));
     let large = "x".repeat(3 << 20);
-    assert_eq!(redis(&mut stream, &["SET", "b", &large]), Answer::Simple("OK".to_owned()));
-    let mut stream = connect(cluster.address(2), &plain).expect("the door is open");
-    assert_eq!(redis(&mut stream, &["GET", "b"]), Answer::Bulk(large.into_bytes()));
-    assert_eq!(redis(&mut stream, &["QUIT"]), Answer::Simple("OK".to_owned()));
+    assert_eq!(redis(&mut stream, &["SET", "b", &large]), Reply::Simple("OK".to_owned()));
+    let mut stream = connect(cluster.address(2), &plain).expect("the port is open");
+    assert_eq!(redis(&mut stream, &["GET", "b"]), Reply::Bulk(large.into_bytes()));
+    assert_eq!(redis(&mut stream, &["QUIT"]), Reply::Simple("OK".to_owned()));
     assert_eq!(stream.read(&mut [0]).expect("the node closes the connection"), 0);
 
-    let lines = connect(cluster.lines_address(1), &plain).expect("the door is open");
+    let lines = connect(cluster.lines_address(1), &plain).expect("the port is open");
     let mut lines = BufReader::new(lines);
     lines.get_mut().write_all(b"{\"command\":\"GET\",\"key\":\"a\"}\n").expect("the node listens");
     let mut line = String::new();
@@ -274,8 +274,8 @@ fn every_door_serves_clients_with_a_certificate() {
     assert!(line.contains("\"value\":\"1\""), "{line}");
 
     let web = config(&authority, Some(&client), "http/1.1");
-    let answer = http(cluster.http_address(2), &web, "/get/a", "no end");
-    assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("\"value\":1"), "{answer}");
+    let reply = http(cluster.http_address(2), &web, "/get/a", "no end");
+    assert!(reply.starts_with("HTTP/1.1 200") && reply.contains("\"value\":1"), "{reply}");
     // The dashboard shows other nodes only if the node has reached them by TLS.
     until("the page shows all nodes", || {
         let state = http(cluster.http_address(0), &web, "/live", "\"partitions\":");
@@ -293,13 +293,13 @@ fn subscribers_get_a_shared_message_through_tls() {
         let cluster = start(1, &arguments(&place, &authority, &authority.node()), &[threads]);
         let plain = config(&authority, None, "");
         let [mut publisher, mut subscribers @ ..] =
-            [(); 3].map(|()| connect(cluster.address(0), &plain).expect("the door is open"));
+            [(); 3].map(|()| connect(cluster.address(0), &plain).expect("the port is open"));
         for subscriber in &mut subscribers {
-            assert!(matches!(redis(subscriber, &["SUBSCRIBE", "news"]), Answer::Array(_)));
+            assert!(matches!(redis(subscriber, &["SUBSCRIBE", "news"]), Reply::Array(_)));
         }
         let mut wanted = Vec::new();
         for text in ["a".repeat(6 << 20), "b".into(), "c".repeat(2_000)] {
-            assert_eq!(redis(&mut publisher, &["PUBLISH", "news", &text]), Answer::Integer(2));
+            assert_eq!(redis(&mut publisher, &["PUBLISH", "news", &text]), Reply::Integer(2));
             put_command(&mut wanted, &["message", "news", &text]);
         }
         for subscriber in &mut subscribers {
@@ -320,7 +320,7 @@ fn grpc(cluster: &Cluster, authority: &Authority, client: &Pair) {
         let channel = Channel::from_shared(format!("https://{}", cluster.grpc_address(1)));
         let channel =
             channel.expect("it is an address").tls_config(tls).expect("it is well formed");
-        let mut client = KvClient::new(channel.connect().await.expect("the door is open"));
+        let mut client = KvClient::new(channel.connect().await.expect("the port is open"));
         let set = SetRequest { key: b"g".into(), value: b"2".into(), ..SetRequest::default() };
         client.set(set).await.expect("it is set");
         let got = client.get(GetRequest { key: b"g".into() }).await.expect("it is asked");
@@ -347,7 +347,7 @@ fn command_line(cluster: &Cluster, place: &Place, client: &Pair) {
     assert!(!get(&["--sni", "elsewhere"]).0);
     assert!(!get(&["--cacert", &ca, "--sni", "elsewhere"]).0);
     assert!(!get(&["--cacert", &cert]).0, "another authority");
-    // Half a megabyte of commands and more of answers, on two threads.
+    // Half a megabyte of commands and more of replies, on two threads.
     let lines = "set loaded 1\nget loaded\n".repeat(20_000);
     let file = place.write("lines", &lines);
     let (well, said) = run(&[&shown[..], &["--cacert", &ca, "--load", &file]].concat());
@@ -367,10 +367,10 @@ fn a_node_joins_over_tls() {
     let mut cluster = start(1, &arguments, &[]);
     let new = cluster.join(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
     let plain = config(&authority, None, "");
-    let mut stream = connect(cluster.address(new), &plain).expect("the door is open");
+    let mut stream = connect(cluster.address(new), &plain).expect("the port is open");
     until("both nodes have a write", || {
         redis(&mut stream, &["SET", "a", "1"]);
-        (redis(&mut stream, &["WAIT", "1", "100"]) == Answer::Integer(1)).then_some(())
+        (redis(&mut stream, &["WAIT", "1", "100"]) == Reply::Integer(1)).then_some(())
     });
 }
 
@@ -384,7 +384,7 @@ fn only_a_certificate_with_the_name_of_a_node_makes_a_node() {
     let cluster = start(2, &ours, &[]);
     let client = authority.sign_for("app.example", &BOTH, 4_000);
     let mut stream = connect(cluster.address(0), &config(&authority, Some(&client), "")).unwrap();
-    let done = Answer::Simple("OK".to_owned());
+    let done = Reply::Simple("OK".to_owned());
     until("it is written", || (redis(&mut stream, &["SET", "a", "1"]) == done).then_some(()));
 
     let theirs = arguments(&elsewhere, &authority, &client);
@@ -411,7 +411,7 @@ fn every_port_refuses_invalid_certificates() {
     let stranger = Authority::new("theirs");
     let arguments = arguments(&place, &authority, &authority.node());
     let cluster = start(1, &arguments, &["--tls-clients", "require"]);
-    let doors = [
+    let listeners = [
         (cluster.address(0), ""),
         (cluster.cluster_address(0), ""),
         (cluster.lines_address(0), ""),
@@ -420,7 +420,7 @@ fn every_port_refuses_invalid_certificates() {
         (cluster.nodes_address(0), "driftless"),
     ];
     let expired = authority.sign(&BOTH, 2_001);
-    for (address, name) in doors {
+    for (address, name) in listeners {
         let refused = |shown| is_refused(address, &config(&authority, shown, name));
         assert!(refused(None), "{address} {name:?}: no certificate");
         assert!(refused(Some(&expired)), "{address} {name:?}: an expired one");
@@ -432,13 +432,13 @@ fn every_port_refuses_invalid_certificates() {
             "a client trusts another authority"
         );
     }
-    // A certificate for clients does not make a node, at any door.
+    // A certificate for clients does not make a node, at any listener.
     let client = authority.client();
-    for (address, _) in doors {
+    for (address, _) in listeners {
         assert!(is_refused(address, &config(&authority, Some(&client), "driftless")), "{address}");
     }
     let mut stream = connect(cluster.address(0), &config(&authority, Some(&client), "")).unwrap();
-    assert_eq!(redis(&mut stream, &["PING"]), Answer::Simple("PONG".to_owned()));
+    assert_eq!(redis(&mut stream, &["PING"]), Reply::Simple("PONG".to_owned()));
     let log = cluster.log(0);
     let logged = |words: &str| log.lines().filter(|line| line.contains(words)).count();
     // Each message appears once in ten seconds, and this test took little longer.
@@ -447,7 +447,7 @@ fn every_port_refuses_invalid_certificates() {
 }
 
 /// Accepts one connection with this certificate, and returns the outcome of the handshake.
-fn answer_as(own: &Pair, listener: &TcpListener) -> io::Result<()> {
+fn reply_as(own: &Pair, listener: &TcpListener) -> io::Result<()> {
     let provider = driftless::crypto::provider();
     let config =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
@@ -456,7 +456,7 @@ fn answer_as(own: &Pair, listener: &TcpListener) -> io::Result<()> {
     let mut config = config.with_single_cert(cert, key).expect("they fit together");
     config.alpn_protocols = vec![b"driftless".into()];
     let (mut stream, _) = listener.accept()?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let mut session = ServerConnection::new(Arc::new(config)).expect("the configuration is valid");
     while session.is_handshaking() {
         session.complete_io(&mut stream)?;
@@ -475,9 +475,9 @@ fn a_node_refuses_peers_with_invalid_certificates() {
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
         let at = listener.local_addr().expect("it is bound").to_string();
-        let answer = std::thread::spawn(move || answer_as(&own, &listener));
+        let reply = std::thread::spawn(move || reply_as(&own, &listener));
         let _cluster = start(1, &arguments, &["--founding=auto", "--peers", &at]);
-        let refused = answer.join().expect("it does not panic").expect_err("the node refuses it");
+        let refused = reply.join().expect("it does not panic").expect_err("the node refuses it");
         let why = refused.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
         assert_eq!(why, Some(&rustls::Error::AlertReceived(alert)), "{refused}");
     }
@@ -487,7 +487,7 @@ fn a_node_refuses_peers_with_invalid_certificates() {
 /// duration.
 fn slow_handshake(address: SocketAddr) -> Duration {
     let begun = Instant::now();
-    let mut stream = TcpStream::connect(address).expect("the door is open");
+    let mut stream = TcpStream::connect(address).expect("the port is open");
     stream.set_read_timeout(Some(Duration::from_secs(1))).expect("a timeout can be set");
     for byte in [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3].into_iter().chain([0; 20]) {
         if stream.write_all(&[byte]).is_err() {
@@ -503,7 +503,7 @@ fn slow_handshake(address: SocketAddr) -> Duration {
 
 /// The current certificate of a node.
 fn shown(address: SocketAddr, config: &Arc<ClientConfig>) -> CertificateDer<'static> {
-    let stream = connect(address, config).expect("the door is open");
+    let stream = connect(address, config).expect("the port is open");
     stream.conn.peer_certificates().expect("a server shows one")[0].clone().into_owned()
 }
 
@@ -519,8 +519,8 @@ fn certificates_are_reloaded_and_slow_handshakes_time_out() {
     let ports = [cluster.address(0), cluster.lines_address(0), cluster.nodes_address(0)];
     let slow = ports.map(|port| std::thread::spawn(move || slow_handshake(port)));
 
-    let mut before = connect(ports[0], &config).expect("the door is open");
-    assert_eq!(redis(&mut before, &["SET", "a", "1"]), Answer::Simple("OK".to_owned()));
+    let mut before = connect(ports[0], &config).expect("the port is open");
+    assert_eq!(redis(&mut before, &["SET", "a", "1"]), Reply::Simple("OK".to_owned()));
     assert_eq!(shown(ports[0], &config), old.der().0[0]);
     // A new certificate without its key is unusable.
     place.write("cert.pem", &new.cert);
@@ -538,15 +538,15 @@ fn certificates_are_reloaded_and_slow_handshakes_time_out() {
     until("the old one is back", || (shown(ports[1], &config) == old.der().0[0]).then_some(()));
     assert_eq!(
         redis(&mut before, &["GET", "a"]),
-        Answer::Bulk(b"1".into()),
+        Reply::Bulk(b"1".into()),
         "old connections stay open"
     );
 
     let mut longest = Duration::ZERO;
     while !slow.iter().all(std::thread::JoinHandle::is_finished) {
         let asked = Instant::now();
-        let mut stream = connect(ports[0], &config).expect("the door is open");
-        assert_eq!(redis(&mut stream, &["GET", "a"]), Answer::Bulk(b"1".into()));
+        let mut stream = connect(ports[0], &config).expect("the port is open");
+        assert_eq!(redis(&mut stream, &["GET", "a"]), Reply::Bulk(b"1".into()));
         longest = longest.max(asked.elapsed());
         std::thread::park_timeout(Duration::from_millis(50));
     }

@@ -8,19 +8,19 @@ fn open(cluster: &Cluster, at: usize, keyspace: u8) -> Connection {
     until("the node serves", || connect(&format!("{}{keyspace}", cluster.url(at))).ok())
 }
 
-/// Sends a command. Returns its answer or its error, as text.
+/// Sends a command. Returns its reply or its error, as text.
 fn send(connection: &mut Connection, line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
     match redis::cmd(words[0]).arg(&words[1..]).query::<Value>(connection) {
-        Ok(answer) => format!("{answer:?}"),
+        Ok(reply) => format!("{reply:?}"),
         Err(error) => error.to_string(),
     }
 }
 
 fn check(connection: &mut Connection, story: &[(&str, &str)]) {
     for (line, part) in story {
-        let answer = send(connection, line);
-        assert!(answer.contains(part), "{line}: {answer}");
+        let reply = send(connection, line);
+        assert!(reply.contains(part), "{line}: {reply}");
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use driftless::clock;
+use driftless::system::clock;
 use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::{get, request};

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use driftless::calendar::{parse, show};
-use driftless::clock;
+use driftless::system::clock;
 use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::info::{connect, leader};
@@ -207,7 +207,7 @@ fn a_flush_that_was_only_decided_is_left_out_too() {
     redis::pipe().cmd("FLUSHALL").cmd("DBSIZE").exec(&mut client).unwrap();
     let time = mark().min(sent.shifted(900));
     cluster.kill(0);
-    // The decision has both pieces. The node seems to have crashed while it logged the first again.
+    // The decision has both chunks. The node seems to have crashed while it logged the first again.
     let folder = cluster.data_dir(0).join("engine-0");
     let log = fs::read(folder.join("segment-1.log")).unwrap();
     let mut flushes = (0..log.len()).filter(|at| log[*at..].starts_with(b"FLUSHALL"));

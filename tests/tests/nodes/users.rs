@@ -1,6 +1,6 @@
-//! Users belong to the cluster. A user created on one node can log in at every door of every node,
-//! with the same permissions. A deleted user cannot log in anywhere, not even at a node that was
-//! down meanwhile.
+//! Users belong to the cluster. A user created on one node can log in at every listener of every
+//! node, with the same permissions. A deleted user cannot log in anywhere, not even at a node that
+//! was down meanwhile.
 
 mod passwords;
 
@@ -8,7 +8,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
 use driftless_client::{Client, Error, Retry};
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, until};
 use driftless_tests::http::{Kept, request};
 use redis::{Connection, RedisResult, Value};
 
@@ -25,17 +25,17 @@ fn connect(cluster: &Cluster, at: usize) -> Connection {
 fn open(url: &str) -> Connection {
     let client = redis::Client::open(url).expect("the address is well formed");
     let connected = client.get_connection().expect("the node takes connections");
-    connected.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    connected.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     connected
 }
 
-/// Sends a command. Returns the answer, or the code of the error.
+/// Sends a command. Returns the reply, or the code of the error.
 fn send(connection: &mut Connection, line: &str) -> Result<Value, String> {
     let mut words = line.split(' ');
     let mut command = redis::cmd(words.next().expect("a command has a name"));
     words.for_each(|word| _ = command.arg(word));
-    let answer: RedisResult<Value> = command.query(connection);
-    answer.map_err(|error| error.code().unwrap_or("no answer").to_owned())
+    let reply: RedisResult<Value> = command.query(connection);
+    reply.map_err(|error| error.code().unwrap_or("no answer").to_owned())
 }
 
 const OK: Result<Value, String> = Ok(Value::Okay);
@@ -44,18 +44,18 @@ fn refused(code: &str) -> Result<Value, String> {
     Err(code.to_owned())
 }
 
-/// Sends commands to the door for lines, and returns the answers.
+/// Sends commands to the listener for lines, and returns the replies.
 fn lines(address: SocketAddr, said: &[&str]) -> Vec<String> {
-    let stream = TcpStream::connect(address).expect("the door is open");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    let stream = TcpStream::connect(address).expect("the port is open");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     let mut reader = BufReader::new(&stream);
-    let answer = |line: &&str| {
+    let reply = |line: &&str| {
         writeln!(&stream, "{line}").expect("it is taken");
-        let mut answer = String::new();
-        reader.read_line(&mut answer).expect("it is answered");
-        answer
+        let mut reply = String::new();
+        reader.read_line(&mut reply).expect("it is answered");
+        reply
     };
-    said.iter().map(answer).collect()
+    said.iter().map(reply).collect()
 }
 
 /// Runs gRPC requests on a runtime of its own.
@@ -65,13 +65,13 @@ fn run<T>(asks: impl Future<Output = T>) -> T {
 }
 
 async fn by_grpc(address: SocketAddr, user: &str, password: &str) -> Result<Client, Error> {
-    let patient = Retry { times: 20, deadline: PATIENCE, ..Retry::default() };
+    let patient = Retry { times: 20, deadline: TIMEOUT, ..Retry::default() };
     let builder = Client::builder().retry(patient).user(user).password(password);
     builder.connect([address.to_string()]).await
 }
 
 #[test]
-fn a_user_created_on_one_node_can_log_in_at_every_door() {
+fn a_user_created_on_one_node_can_log_in_at_every_listener() {
     let cluster = Cluster::start(3, &["--engines", "2", "--partitions", "16"]);
     let mut admin = connect(&cluster, 0);
     let rules = "on >swordfish ~app:* +@read +set +ping +auth";
@@ -153,10 +153,10 @@ fn a_deleted_user_cannot_log_in_anywhere() {
         until("the rule is known", || (send(alice, "GET k") == refused("NOPERM")).then_some(()));
     }
     // An HTTP connection can carry requests of several users. It must not accept an old password.
-    let mut kept = Kept::connect(cluster.http_address(1)).expect("the door is open");
+    let mut kept = Kept::connect(cluster.http_address(1)).expect("the port is open");
     let mut ask = |who: &str| {
-        let answer = kept.ask("GET", "/get/k", &[("authorization", who)], b"");
-        answer.expect("it is answered").status
+        let reply = kept.ask("GET", "/get/k", &[("authorization", who)], b"");
+        reply.expect("it is answered").status
     };
     assert_eq!(send(&mut admin, "ACL SETUSER alice +get"), OK);
     until("she may", || (ask(RIGHT) == 200).then_some(()));
@@ -176,8 +176,8 @@ fn a_deleted_user_cannot_log_in_anywhere() {
     for at in 0..3 {
         let mut client = connect(&cluster, at);
         let refusal = until("the node knows the users", || {
-            let answer = send(&mut client, "AUTH alice herring");
-            (answer != refused("LOADING")).then_some(answer)
+            let reply = send(&mut client, "AUTH alice herring");
+            (reply != refused("LOADING")).then_some(reply)
         });
         assert_eq!(refusal, refused("WRONGPASS"), "node {at}");
         assert_eq!(send(&mut client, "GET k"), refused("NOAUTH"), "default is off at node {at}");
@@ -187,11 +187,11 @@ fn a_deleted_user_cannot_log_in_anywhere() {
     (0..3).for_each(|at| cluster.restart(at));
     for at in 0..3 {
         let mut client = connect(&cluster, at);
-        let answer = until("the node knows the users", || {
-            let answer = send(&mut client, "GET k");
-            (answer != refused("LOADING")).then_some(answer)
+        let reply = until("the node knows the users", || {
+            let reply = send(&mut client, "GET k");
+            (reply != refused("LOADING")).then_some(reply)
         });
-        assert_eq!(answer, refused("NOAUTH"), "node {at}");
+        assert_eq!(reply, refused("NOAUTH"), "node {at}");
         assert_eq!(send(&mut client, "AUTH root toor"), OK);
         assert_eq!(send(&mut client, "GET k"), Ok(Value::BulkString(b"v".to_vec())));
         let in_cluster_mode = format!("redis://{}/", cluster.cluster_address(at));
@@ -278,8 +278,8 @@ fn requirepass_is_the_password_of_default_at_all_nodes() {
     for at in 0..3 {
         until("only the second password is accepted", || {
             let mut client = connect(&cluster, at);
-            let answers = ["GET k", "AUTH first", "AUTH second"].map(|it| send(&mut client, it));
-            (answers == [refused("NOAUTH"), refused("WRONGPASS"), OK]).then_some(())
+            let replies = ["GET k", "AUTH first", "AUTH second"].map(|it| send(&mut client, it));
+            (replies == [refused("NOAUTH"), refused("WRONGPASS"), OK]).then_some(())
         });
     }
     // The space stands before an empty password.

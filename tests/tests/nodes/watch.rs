@@ -8,7 +8,7 @@ use driftless::proto::change::Kind;
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::watch_request::Keys;
 use driftless::proto::{Change, Place, WatchRequest, WatchResponse};
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT};
 use driftless_tests::ring;
 use redis::Connection;
 use tonic::transport::Channel;
@@ -44,7 +44,7 @@ impl Watching {
         let after = after.iter();
         let after = after.map(|(partition, index)| Place { partition: *partition, index: *index });
         let asked = WatchRequest { keys: Some(keys), after: after.collect() };
-        let mut client = KvClient::new(channel.expect("the door is open"));
+        let mut client = KvClient::new(channel.expect("the port is open"));
         let mut stream = client.watch(asked).await?.into_inner();
         let first = stream.message().await?.expect("the first response has the positions");
         let mut watching = Self { stream, places: Places::new(), early: Vec::new() };
@@ -64,7 +64,7 @@ impl Watching {
     async fn next(&mut self) -> Vec<Change> {
         let mut changes = std::mem::take(&mut self.early);
         while changes.is_empty() {
-            let response = tokio::time::timeout(PATIENCE, self.stream.message()).await;
+            let response = tokio::time::timeout(TIMEOUT, self.stream.message()).await;
             let response = response.expect("changes arrive in time").expect("the node is there");
             changes = self.note(response.expect("it does not end by itself"));
         }
@@ -301,7 +301,7 @@ fn a_watch_ends_with_its_partition_and_begins_again() {
         ring::settled(&cluster, 0);
         ring::change(&cluster, &["set", "partitions", "3"]);
         let ended = loop {
-            let next = tokio::time::timeout(PATIENCE, old.stream.message()).await;
+            let next = tokio::time::timeout(TIMEOUT, old.stream.message()).await;
             if let Err(status) = next.expect("the watch ends in time") {
                 break status;
             }

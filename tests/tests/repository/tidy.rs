@@ -8,7 +8,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
     (
         "leaf",
         &[
-            "answer_budget",
+            "reply_budget",
             "budget",
             "bytes",
             "rope",
@@ -19,7 +19,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "latency",
             "outputs",
             "rng",
-            "room",
+            "headroom",
             "time",
         ],
     ),
@@ -60,39 +60,24 @@ const NODE_LAYERS: [(&str, &[&str]); 11] = [
     (
         "leaf",
         &[
-            "answer",
             "calendar",
-            "clock",
             "crypto",
             "error",
             "log_end",
             "net",
-            "overview",
-            "ports",
             "proto",
+            "reply",
             "standalone",
             "unicode",
         ],
     ),
-    ("data", &["documents", "indexes", "log", "s3", "status", "usage", "value"]),
+    ("data", &["documents", "indexes", "log", "s3", "status"]),
     ("memory", &["memory"]),
     ("inbox", &["inbox"]),
     ("settings", &["settings"]),
-    (
-        "service",
-        &[
-            "admission",
-            "bounds",
-            "capacity",
-            "disk",
-            "history",
-            "long_commands",
-            "passwords",
-            "tls",
-        ],
-    ),
+    ("service", &["admission", "bounds", "capacity", "disk", "long_commands", "passwords", "tls"]),
     ("connection", &["backup", "events", "link", "local_client", "recording", "runtime_settings"]),
-    ("task", &["doors", "engine", "gossip", "saves"]),
+    ("task", &["engine", "gossip", "protocols", "saves"]),
     ("boundary", &["node"]),
     ("tool", &["offline"]),
 ];
@@ -102,9 +87,8 @@ const SIM_LAYERS: [(&str, &[&str]); 6] = [
     (
         "shared",
         &[
-            "calls", "check", "clock", "coverage", "disk", "draw", "excuse", "fault", "generate",
-            "hash", "meetings", "network", "options", "planted", "pool", "queue", "rare", "rows",
-            "settings", "tally", "trace", "window",
+            "check", "coverage", "draw", "fault", "generate", "hardware", "hash", "options",
+            "planted", "pool", "settings", "trace",
         ],
     ),
     ("machines", &["machines"]),
@@ -153,26 +137,20 @@ const SIM: ImportRule = ImportRule {
         ("world", "run", "the last dump of a run catches panics"),
     ],
     except: &[
+        "cli",
         "draw",
         "experiment",
         "lib",
         "main",
         "memory",
         "recording",
-        "replay_command",
         "scenario",
         "shrink",
-        "shrink_command",
         "small",
-        "small_command",
         "starts",
-        "starts_command",
         "swarm",
-        "swarm_command",
         "testing",
         "unfair",
-        "unfair_command",
-        "view",
     ],
 };
 
@@ -234,16 +212,34 @@ fn modules_import_only_lower_layers() {
 }
 
 #[test]
+fn shared_parts_of_the_program_import_no_subcommand() {
+    let mut wrong = Vec::new();
+    for source in sources(&["node/src"]) {
+        let path = source.path.display().to_string();
+        if !path.starts_with("node/src/app/connect") && !path.starts_with("node/src/app/process") {
+            continue;
+        }
+        for (line, text) in source.shipped_uses("crate::app::") {
+            if !text.starts_with("crate::app::connect") && !text.starts_with("crate::app::process")
+            {
+                wrong.push(format!("{path}:{line}: {text}"));
+            }
+        }
+    }
+    report("imports of subcommands", &wrong);
+}
+
+#[test]
 fn the_layer_rule_can_fail() {
     assert!(CORE.may_import("raft", "ids") && CORE.may_import("engine", "raft"));
     assert!(CORE.may_import("command", "store") && !CORE.may_import("store", "command"));
     assert!(!CORE.may_import("raft", "wal") && !CORE.may_import("ids", "resp"));
     assert!(!CORE.may_import("unheard_of", "ids"));
     assert!(NODE.may_import("engine", "inbox") && !NODE.may_import("inbox", "engine"));
-    assert!(!NODE.may_import("error", "disk") && !NODE.may_import("clock", "net"));
-    let upside_down = ImportRule { layers: &[("leaf", &["status"]), ("top", &["clock"])], ..NODE };
+    assert!(!NODE.may_import("error", "disk") && !NODE.may_import("crypto", "net"));
+    let upside_down = ImportRule { layers: &[("leaf", &["status"]), ("top", &["system"])], ..NODE };
     let violations = upside_down.violations().join("\n");
-    assert!(violations.contains("`status` may not import `clock`"), "{violations}");
+    assert!(violations.contains("`status` may not import `system`"), "{violations}");
     assert!(violations.contains("`engine` has no layer"), "{violations}");
 }
 
@@ -277,9 +273,9 @@ const BANS: &[Ban] = &[
     (PURE, "SystemTime", "time is an argument", &[]),
     (PURE, "std::time", "time is an argument", SIM_TOOL),
     (PURE, "Instant::now", "time is an argument", SIM_TOOL),
-    (PURE, "thread_rng", "chance is an argument", &[]),
-    (PURE, "rand::rng", "chance is an argument", &[]),
-    (PURE, "getrandom", "chance is an argument", &[]),
+    (PURE, "thread_rng", "randomness is an argument", &[]),
+    (PURE, "rand::rng", "randomness is an argument", &[]),
+    (PURE, "getrandom", "randomness is an argument", &[]),
     (PURE, "RandomState", "no order that differs from run to run", &[]),
     (PURE, ".unwrap()", "`expect` says why it holds", &[]),
     (PURE, "tokio", "nothing here does I/O", &[]),
@@ -334,7 +330,7 @@ const READERS_OF_OLD_DATA: &[&str] = &[
 ];
 
 /// These files recognise a peer that is too old, in order to refuse it.
-const DOORKEEPERS: &[&str] = &["node/src/gossip.rs", "node/src/link/"];
+const HANDSHAKES: &[&str] = &["node/src/gossip.rs", "node/src/link/"];
 
 #[test]
 fn only_readers_of_old_data_name_an_old_level() {
@@ -350,7 +346,7 @@ fn only_readers_of_old_data_name_an_old_level() {
                 name.strip_prefix("::").is_some_and(|it| it.starts_with(char::is_uppercase));
             let is_allowed = is_in(READERS_OF_OLD_DATA)
                 || CURRENT.iter().chain(&OF_LOGS).any(|it| name.starts_with(it))
-                || is_in(DOORKEEPERS) && name.starts_with("::FIRST");
+                || is_in(HANDSHAKES) && name.starts_with("::FIRST");
             if is_constant && !is_allowed {
                 wrong.push(format!("{path}:{line}: {text}"));
             }
@@ -436,13 +432,13 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "core/src/store/stream/",
             "node/client/src/route/",
             "node/src/app/reader/",
-            "node/src/app/redis_server/directives.rs",
+            "node/src/app/stand_in/redis_server/directives.rs",
             "node/src/backup/script/stream.rs",
             "node/src/backup/stream_parts.rs",
-            "sim/src/check/answers/as_modelled/stored.rs",
+            "sim/src/check/replies/as_modelled/stored.rs",
             "sim/src/check/model/notifications.rs",
             "sim/src/check/model/search/pipeline.rs",
-            "sim/src/check/answers/delivered.rs",
+            "sim/src/check/replies/delivered.rs",
             "sim/src/check/model/database/",
             "sim/src/generate/",
             "sim/src/workload/queues/streams.rs",
@@ -475,8 +471,10 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
 ];
 
 /// Former names of types, which are common words elsewhere.
-const OLD_TYPES: &[&str] =
-    &["Appended", "Behind", "Group", "Io", "Lanes", "Met", "Room", "TakeOver", "Vote"];
+const OLD_TYPES: &[&str] = &[
+    "Appended", "Behind", "Books", "Chance", "Door", "Group", "Io", "Lanes", "Life", "Met",
+    "Piece", "Room", "TakeOver", "Vote",
+];
 
 /// The words of a line. `GroupId` has the words `Group` and `Id`.
 fn words(line: &str) -> Vec<&str> {
@@ -553,8 +551,8 @@ fn the_core_has_no_standard_library() {
 /// These files call C: the allocator, and the functions of macOS that rustix lacks. Of those of
 /// the tests, one replaces functions of C, and the runtime of C calls the other.
 const UNSAFE: [&str; 7] = [
-    "node/src/app/allocator.rs",
-    "node/src/app/allocator/fast.rs",
+    "node/src/app/process/allocator.rs",
+    "node/src/app/process/allocator/fast.rs",
     "node/src/system/linux.rs",
     "node/src/system/macos.rs",
     "sim/src/memory.rs",

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cargo::root;
 use driftless_tests::decoders::{DECODERS, Decoder};
 
@@ -17,35 +17,35 @@ fn check(name: &str) {
         decode(sample);
     }
     for round in 0..ROUNDS {
-        let mut chance = Chance::new(Seed::from_number(round), 0);
-        let mut bytes = pick(&samples, &mut chance).clone();
-        for _ in 0..chance.between(1, 4) {
-            damage(&mut bytes, &samples, &mut chance);
+        let mut rng = Rng::new(Seed::from_number(round), 0);
+        let mut bytes = pick(&samples, &mut rng).clone();
+        for _ in 0..rng.between(1, 4) {
+            damage(&mut bytes, &samples, &mut rng);
         }
         let outcome = catch_unwind(AssertUnwindSafe(|| decode(&bytes)));
         assert!(outcome.is_ok(), "{name} panics in round {round} on {bytes:02x?}");
     }
 }
 
-fn pick<'a>(samples: &'a [Vec<u8>], chance: &mut Chance) -> &'a Vec<u8> {
-    &samples[chance.up_to(samples.len() as u64 - 1) as usize]
+fn pick<'a>(samples: &'a [Vec<u8>], rng: &mut Rng) -> &'a Vec<u8> {
+    &samples[rng.up_to(samples.len() as u64 - 1) as usize]
 }
 
-fn place(bytes: &[u8], chance: &mut Chance) -> usize {
-    chance.up_to(bytes.len() as u64) as usize
+fn place(bytes: &[u8], rng: &mut Rng) -> usize {
+    rng.up_to(bytes.len() as u64) as usize
 }
 
-fn damage(bytes: &mut Vec<u8>, samples: &[Vec<u8>], chance: &mut Chance) {
-    let at = place(bytes, chance);
-    match chance.up_to(7) {
+fn damage(bytes: &mut Vec<u8>, samples: &[Vec<u8>], rng: &mut Rng) {
+    let at = place(bytes, rng);
+    match rng.up_to(7) {
         0 => bytes.truncate(at),
         1 => drop(bytes.drain(..at)),
-        2 => bytes.insert(at, chance.bits() as u8),
-        3 => bytes.splice(at..at, pick(samples, chance).iter().copied()).for_each(drop),
+        2 => bytes.insert(at, rng.bits() as u8),
+        3 => bytes.splice(at..at, pick(samples, rng).iter().copied()).for_each(drop),
         4 => overwrite(bytes, at, &u32::MAX.to_le_bytes()),
         5 => overwrite(bytes, at, &[0; 8]),
-        6 => overwrite(bytes, at, &chance.bits().to_le_bytes()),
-        7 if at < bytes.len() => bytes[at] ^= 1 << chance.up_to(7),
+        6 => overwrite(bytes, at, &rng.bits().to_le_bytes()),
+        7 if at < bytes.len() => bytes[at] ^= 1 << rng.up_to(7),
         _ => bytes.push(0),
     }
 }
@@ -86,7 +86,7 @@ fn batches_and_entries_of_eventual_partitions() {
 }
 
 #[test]
-fn requests_and_pieces_of_comparisons() {
+fn requests_and_chunks_of_comparisons() {
     check("comparisons");
 }
 
@@ -186,7 +186,7 @@ fn structs_in_scripts() {
 }
 
 #[test]
-fn answers_of_nodes() {
+fn replies_of_nodes() {
     check("answers");
 }
 

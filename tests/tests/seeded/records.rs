@@ -6,8 +6,8 @@ use std::io;
 use driftless::backup::{Place, Target, Wanted, portable, read};
 use driftless::indexes::Index;
 use driftless_core::bytes::Malformed;
-use driftless_core::rdb::{Form, Payload, Piece, Sink, Source, checksum, put_length, put_string};
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rdb::{Chunk, Form, Payload, Sink, Source, checksum, put_length, put_string};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cargo::root;
 
 /// The end of an RDB file without a checksum.
@@ -49,8 +49,8 @@ impl Target for Found {
 impl Sink for Found {
     type Error = Malformed;
 
-    fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
-        if let Piece::Field(field) = piece {
+    fn take(&mut self, chunk: Chunk<'_>) -> Result<(), Malformed> {
+        if let Chunk::Field(field) = chunk {
             self.fields.push((field.name.to_vec(), field.value.to_vec()));
         }
         Ok(())
@@ -85,10 +85,10 @@ fn listpack<'a>(words: impl Iterator<Item = &'a Vec<u8>>) -> Vec<u8> {
 #[test]
 fn a_random_hash_has_the_same_fields_in_each_form_of_a_template() {
     for seed in 0..200 {
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
-        let id = chance.bits() >> chance.between(1, 63);
-        let count = chance.between(1, 80);
-        let mut word = || (0..chance.up_to(63)).map(|_| chance.bits() as u8).collect::<Vec<_>>();
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
+        let id = rng.bits() >> rng.between(1, 63);
+        let count = rng.between(1, 80);
+        let mut word = || (0..rng.up_to(63)).map(|_| rng.bits() as u8).collect::<Vec<_>>();
         let hash: BTreeMap<_, _> = (0..count).map(|_| (word(), word())).collect();
         let expected = Vec::from_iter(hash.clone());
 

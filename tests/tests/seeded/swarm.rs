@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use driftless_sim::coverage::meetings::ENOUGH_SEEDS;
 use driftless_sim::draw::draw;
-use driftless_sim::meetings::ENOUGH_SEEDS;
 use driftless_sim::run::{Outcome, run};
 use driftless_sim::testing::{by_volume, called_on_this_thread, uncalled};
 use driftless_tests::cargo::root;
@@ -103,7 +103,7 @@ fn check_inputs(mut next: u64) {
         play_without_violation(next..next + MORE);
         next += MORE;
     }
-    assert_eq!(missing(), [""; 0], "no seed calls these inputs: see sim/src/calls.rs");
+    assert_eq!(missing(), [""; 0], "no seed calls these inputs: see sim/src/coverage/calls.rs");
 }
 
 /// Plays the first seeds again: equal seeds give equal hashes, and different ones do not.

@@ -1,4 +1,4 @@
-//! A hash of a text that follows from the hashes of its pieces, wherever it is cut.
+//! A hash of a text that follows from the hashes of its chunks, wherever it is cut.
 //!
 //! The bytes are the digits of a number, modulo 2^64. It finds faults, and resists no attacker.
 //! Replicas compare it and snapshots hold it, so it is stored format.

@@ -16,7 +16,7 @@ pub(super) const RUNS_OF_LARGE: usize = 4;
 /// The tree of some children. Members come with the label of their first run. `None` if the text
 /// has no children, or lacks the structure of JSON.
 pub(super) fn runs(text: &[u8], label: Option<u32>, cutting: Cutting) -> Option<Arc<Node>> {
-    let mut cutter = Cutter { text, at: 0, cutting, pieces: Vec::new() };
+    let mut cutter = Cutter { text, at: 0, cutting, chunks: Vec::new() };
     cutter.children(label.is_some(), 0)?;
     (cutter.at == text.len()).then(|| cutter.take_tree(0, label))
 }
@@ -26,10 +26,10 @@ struct Cutter<'t> {
     at: usize,
     cutting: Cutting,
     /// The runs of the containers that have begun. Only their end shows whether they are large.
-    pieces: Vec<Piece>,
+    chunks: Vec<Chunk>,
 }
 
-enum Piece {
+enum Chunk {
     Text { span: Range<usize>, count: u32 },
     Container(Box<Container>),
 }
@@ -37,7 +37,7 @@ enum Piece {
 impl Cutter<'_> {
     /// Passes one or more children, and notes their runs.
     fn children(&mut self, has_names: bool, depth: usize) -> Option<()> {
-        let most = self.cutting.run_bytes;
+        let max = self.cutting.run_bytes;
         let mut run_start = self.at;
         let mut count = 0;
         loop {
@@ -53,19 +53,19 @@ impl Cutter<'_> {
             };
             let end = self.at;
             // A large child has a run to itself, so that a change of its neighbours leaves it.
-            let is_large = end - start > most;
+            let is_large = end - start > max;
             if is_large && count > 0 {
-                self.pieces.push(Piece::Text { span: run_start..start - 1, count });
+                self.chunks.push(Chunk::Text { span: run_start..start - 1, count });
                 run_start = start;
                 count = 0;
             }
             count += 1;
             let has_more = self.takes(b',');
             // Without a short last run, inserts at the front of a full one leave no trail of those.
-            let is_full = end - run_start >= most && self.text.len() - end >= most / 2;
+            let is_full = end - run_start >= max && self.text.len() - end >= max / 2;
             if is_large || is_full || !has_more {
-                let text = Piece::Text { span: run_start..end, count };
-                self.pieces.push(container.map_or(text, Piece::Container));
+                let text = Chunk::Text { span: run_start..end, count };
+                self.chunks.push(container.map_or(text, Chunk::Container));
                 run_start = self.at;
                 count = 0;
             }
@@ -84,7 +84,7 @@ impl Cutter<'_> {
         depth: usize,
     ) -> Option<Option<Box<Container>>> {
         let start = self.at;
-        let first = self.pieces.len();
+        let first = self.chunks.len();
         let has_names = open == b'{';
         let close = if has_names { b'}' } else { b']' };
         (depth < DEPTH_MAX).then_some(())?;
@@ -95,7 +95,7 @@ impl Cutter<'_> {
         self.children(has_names, depth + 1)?;
         self.takes(close).then_some(())?;
         if self.at - start <= RUNS_OF_LARGE * self.cutting.run_bytes {
-            self.pieces.truncate(first);
+            self.chunks.truncate(first);
             return Some(None);
         }
         let children = self.take_tree(first, has_names.then_some(0));
@@ -128,12 +128,12 @@ impl Cutter<'_> {
 
     /// Takes out the runs from one on.
     fn take_tree(&mut self, first: usize, mut label: Option<u32>) -> Arc<Node> {
-        let count = self.pieces.len() - first;
-        let mut runs = self.pieces.drain(first..).map(|piece| {
+        let count = self.chunks.len() - first;
+        let mut runs = self.chunks.drain(first..).map(|chunk| {
             let own = label.unwrap_or(0);
-            let run = match piece {
-                Piece::Text { span, count } => Node::text(self.text[span].into(), count, own),
-                Piece::Container(container) => Node::container(container, own),
+            let run = match chunk {
+                Chunk::Text { span, count } => Node::text(self.text[span].into(), count, own),
+                Chunk::Container(container) => Node::container(container, own),
             };
             label = label.map(|label| label + run.count);
             run

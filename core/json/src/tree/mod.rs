@@ -1,4 +1,4 @@
-//! A large document, as its canonical text in small pieces that copies share.
+//! A large document, as its canonical text in small chunks that copies share.
 //!
 //! The children of a large array or object lie in *runs* of whole children, at the leaves of a
 //! balanced tree that counts them and their bytes. A large child is such a tree in its turn. So a
@@ -32,7 +32,7 @@ pub struct Cutting {
     pub seed: u64,
 }
 
-/// A document in pieces. A clone costs nothing.
+/// A document in chunks. A clone costs nothing.
 #[derive(Clone, Debug)]
 pub struct Tree {
     /// A run whose only child is the document.
@@ -57,12 +57,12 @@ impl Tree {
         self.root.checksum
     }
 
-    /// Bytes of memory. Shared pieces count in full.
+    /// Bytes of memory. Shared chunks count in full.
     pub fn memory(&self) -> usize {
         self.root.memory as usize
     }
 
-    /// Moves the unshared pieces that begin in a range of the text to new allocations.
+    /// Moves the unshared chunks that begin in a range of the text to new allocations.
     pub fn relocate(&mut self, range: Range<usize>) {
         Node::relocate(&mut self.root, 0, &range);
     }
@@ -88,7 +88,7 @@ impl Bin {
         self.0.push(tree.root);
     }
 
-    /// Takes the pieces of another bin.
+    /// Takes the chunks of another bin.
     pub fn append(&mut self, other: Self) {
         self.0.extend(other.0);
     }
@@ -98,9 +98,9 @@ impl Bin {
         self.0.is_empty()
     }
 
-    /// Frees at most `most` nodes. Those that are still shared stay, but they count as well.
-    pub fn free(&mut self, most: usize) {
-        for _ in 0..most {
+    /// Frees at most `max` nodes. Those that are still shared stay, but they count as well.
+    pub fn free(&mut self, max: usize) {
+        for _ in 0..max {
             let Some(node) = self.0.pop() else { return };
             match Arc::into_inner(node).map(|node| node.body) {
                 Some(Body::Fork(halves)) => self.0.extend(halves),

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The entries of a leaf. A change copies one.
-const LEAF_MOST: usize = 64;
+const MAX_LEAF: usize = 64;
 const LABEL_BITS: u64 = u32::MAX as u64;
 const FIRST_BIT: u64 = 1 << 63;
 
@@ -43,18 +43,18 @@ impl Names {
 
     /// The labels of the runs that may have this name, in rising order.
     pub(super) fn labels(&self, name: &[u8]) -> impl Iterator<Item = u32> + use<'_> {
-        let least = entry(name, 0, self.seed);
+        let min = entry(name, 0, self.seed);
         let mut trie = &self.trie;
         let mut bit = FIRST_BIT;
         let entries = loop {
             match trie {
                 Trie::Leaf(entries) => break entries,
-                Trie::Fork(halves) => trie = &halves[usize::from(least & bit != 0)],
+                Trie::Fork(halves) => trie = &halves[usize::from(min & bit != 0)],
             }
             bit >>= 1;
         };
-        let later = entries[entries.partition_point(|entry| *entry < least)..].iter();
-        later.map_while(move |entry| u32::try_from(entry - least).ok())
+        let later = entries[entries.partition_point(|entry| *entry < min)..].iter();
+        later.map_while(move |entry| u32::try_from(entry - min).ok())
     }
 
     /// A copy with some more entries, and then without some.
@@ -77,7 +77,7 @@ impl Names {
 impl Trie {
     /// The trie of sorted entries that agree in all bits above `bit`.
     fn of(entries: &[u64], bit: u64) -> Self {
-        if entries.len() <= LEAF_MOST || bit <= LABEL_BITS {
+        if entries.len() <= MAX_LEAF || bit <= LABEL_BITS {
             return Self::Leaf(entries.into());
         }
         Self::Fork(Arc::new(split(entries, bit).map(|half| Self::of(half, bit >> 1))))
@@ -99,7 +99,7 @@ impl Trie {
                 let [added, removed] = [added, removed].map(|entries| split(entries, bit));
                 match [0, 1].map(|at| halves[at].changed(added[at], removed[at], bit >> 1)) {
                     [Self::Leaf(low), Self::Leaf(high)]
-                        if low.len() + high.len() <= LEAF_MOST / 2 =>
+                        if low.len() + high.len() <= MAX_LEAF / 2 =>
                     {
                         Self::Leaf([low, high].concat().into())
                     }

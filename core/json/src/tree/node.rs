@@ -21,7 +21,7 @@ pub(crate) struct Node {
     pub(crate) count: u32,
     /// In an object: names its first run in the index. Unlike a position, it stays when other runs
     /// change. The next run's label is higher by at least the count of this one, so a run has a
-    /// label for each piece that it may be cut into. Only the last run ever gets more members.
+    /// label for each chunk that it may be cut into. Only the last run ever gets more members.
     pub(super) label: u32,
     pub(super) memory: u32,
     height: u8,
@@ -82,7 +82,7 @@ impl Container {
         labels.map(|label| self.last_run(|run| run.node.label <= label))
     }
 
-    /// Visits the pieces of its text without the name, which begins at `start`, within a range.
+    /// Visits the chunks of its text without the name, which begins at `start`, within a range.
     pub(crate) fn visit(&self, start: usize, range: &Range<usize>, visit: &mut dyn FnMut(&[u8])) {
         let (open, close) = self.brackets().split_at(1);
         visit_part(open, start, range, visit);
@@ -135,7 +135,7 @@ impl Node {
         }
     }
 
-    /// Visits the pieces of its text, which begins at `start`, as far as they lie in a range.
+    /// Visits the chunks of its text, which begins at `start`, as far as they lie in a range.
     pub(super) fn visit(&self, start: usize, range: &Range<usize>, visit: &mut dyn FnMut(&[u8])) {
         if range.end <= start || start + self.len as usize <= range.start {
             return;
@@ -157,7 +157,7 @@ impl Node {
 
     pub(super) fn to_text(&self) -> Vec<u8> {
         let mut text = Vec::with_capacity(self.len as usize);
-        self.visit(0, &(0..usize::MAX), &mut |piece| text.extend_from_slice(piece));
+        self.visit(0, &(0..usize::MAX), &mut |chunk| text.extend_from_slice(chunk));
         text
     }
 
@@ -237,15 +237,15 @@ impl Node {
     }
 }
 
-/// Visits the part of a piece, which begins at `start`, that lies in a range.
+/// Visits the part of a chunk, which begins at `start`, that lies in a range.
 pub(crate) fn visit_part(
-    piece: &[u8],
+    chunk: &[u8],
     start: usize,
     range: &Range<usize>,
     visit: &mut dyn FnMut(&[u8]),
 ) {
-    let [from, to] = [range.start, range.end].map(|at| at.saturating_sub(start).min(piece.len()));
+    let [from, to] = [range.start, range.end].map(|at| at.saturating_sub(start).min(chunk.len()));
     if from < to {
-        visit(&piece[from..to]);
+        visit(&chunk[from..to]);
     }
 }

@@ -13,7 +13,7 @@ use crate::tree::cut::{self, RUNS_OF_LARGE};
 use crate::tree::{Body, Container, Cutting, Node};
 
 /// Labels only rise. An object whose members come and go is cut afresh before they overflow.
-const LABEL_MOST: u32 = 1 << 31;
+const MAX_LABEL: u32 = 1 << 31;
 
 /// The run of a whole document after an edit. `None` if that removes it.
 pub(super) fn root(root: &Arc<Node>, edit: &Edit<'_>, cutting: Cutting) -> Option<Arc<Node>> {
@@ -81,8 +81,8 @@ impl<'e> Rewrite<'e> {
             _ => self.text(node, start, within),
         };
         let [before, behind] = [before, behind].map(|splices| {
-            let pieces = splices.iter().flat_map(|splice| self.edit.pieces(*splice));
-            self.cut(&pieces.flatten().copied().collect::<Vec<_>>(), node.label + 1)
+            let chunks = splices.iter().flat_map(|splice| self.edit.chunks(*splice));
+            self.cut(&chunks.flatten().copied().collect::<Vec<_>>(), node.label + 1)
         });
         join(join(before, child), behind)
     }
@@ -100,7 +100,7 @@ impl<'e> Rewrite<'e> {
             return self.replace(node, &[&old.name[..], old.brackets()].concat());
         };
         let is_small = children.len as usize <= RUNS_OF_LARGE / 2 * self.cutting.run_bytes;
-        let has_high_label = inner.added.iter().any(|entry| *entry as u32 > LABEL_MOST);
+        let has_high_label = inner.added.iter().any(|entry| *entry as u32 > MAX_LABEL);
         let names = old.names.as_ref().map(|it| it.changed(&mut inner.added, &mut inner.removed));
         let new = Box::new(Container { name: old.name.clone(), children, names });
         let new = Node::container(new, node.label);
@@ -111,7 +111,7 @@ impl<'e> Rewrite<'e> {
     fn text(&mut self, node: &Node, start: usize, splices: &[Splice]) -> Option<Arc<Node>> {
         let end = start + node.len as usize;
         let text = self.edit.splice_into(splices, start..end, |kept, out| {
-            node.visit(start, &kept, &mut |piece| out.extend_from_slice(piece));
+            node.visit(start, &kept, &mut |chunk| out.extend_from_slice(chunk));
         });
         let runs = if node.count == 1 { RUNS_OF_LARGE } else { 2 };
         let only_replaces = splices.iter().all(|it| !it.is_removal() && !it.span().is_empty());

@@ -168,8 +168,8 @@ fn paths_read_and_change_the_same_values_as_in_a_tree() {
 fn a_pattern_of_letters_finds_what_a_string_contains() {
     for seed in 0..SEEDS / 10 {
         let dice = &mut Dice(seed);
-        let mut word = |most| -> String {
-            (0..dice.below(most)).map(|_| ['a', 'é', '"'][dice.below(3)]).collect()
+        let mut word = |max| -> String {
+            (0..dice.below(max)).map(|_| ['a', 'é', '"'][dice.below(3)]).collect()
         };
         let pairs: Vec<[String; 2]> = (0..30).map(|_| [word(8), word(4)]).collect();
         let fitting = pairs.iter().filter(|[text, pattern]| text.contains(pattern));

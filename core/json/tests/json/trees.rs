@@ -13,8 +13,8 @@ const EDITS: usize = 40;
 
 /// Few enough names for paths to hit them.
 fn name(dice: &mut Dice) -> String {
-    let most = [3, 12, 80][dice.below(3)];
-    format!("{}{}", ["k", "k", "k", "\"],"][dice.below(4)], dice.below(most))
+    let max = [3, 12, 80][dice.below(3)];
+    format!("{}{}", ["k", "k", "k", "\"],"][dice.below(4)], dice.below(max))
 }
 
 fn value(dice: &mut Dice, levels: usize) -> Json {

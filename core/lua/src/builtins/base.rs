@@ -2,7 +2,7 @@
 
 use alloc::{vec, vec::Vec};
 
-use super::{Call, Flow, Functions, Hidden, MOST_VALUES, Task};
+use super::{Call, Flow, Functions, Hidden, MAX_VALUES, Task};
 use crate::compiler::compile;
 use crate::cost::{COMPILE_BYTES, COMPILE_STEPS};
 use crate::error::{Error, Result, quoting, until_nul};
@@ -144,7 +144,7 @@ fn select(call: &mut Call<'_>) -> Result<Flow> {
 fn unpack(call: &mut Call<'_>) -> Result<Flow> {
     let (table, first) = (call.table(1)?, call.int_or(2, 1)?);
     let last = call.int_or(3, call.heap.length(table) as i64)?;
-    if last - first + 1 + call.arguments.len() as i64 > MOST_VALUES as i64 && first <= last {
+    if last - first + 1 + call.arguments.len() as i64 > MAX_VALUES as i64 && first <= last {
         return Err(Error::builtin("too many results to unpack"));
     }
     call.values.extend((first..=last).map(|index| call.heap.item(table, index)));
@@ -231,7 +231,7 @@ fn chunk_name(name: &[u8]) -> Vec<u8> {
     until_nul(&name[..name.len().min(256)]).to_vec()
 }
 
-/// Collects the pieces that the reader of `load` returns.
+/// Collects the chunks that the reader of `load` returns.
 struct Loading {
     reader: Value,
     name: Vec<u8>,

@@ -2,7 +2,7 @@
 
 use alloc::{boxed::Box, format, vec::Vec};
 
-use super::{MOST_VALUES, State};
+use super::{MAX_VALUES, State};
 use crate::error::{Error, Result, quoting, until_nul};
 use crate::heap::{Closure, Heap};
 use crate::number::to_signed;
@@ -99,7 +99,7 @@ impl Call<'_> {
 
     /// Fails if `count` more values do not fit on Lua's stack for builtins.
     pub(super) fn make_room(&self, count: usize, why: &str) -> Result<()> {
-        if self.arguments.len() + self.values.len() + count > MOST_VALUES {
+        if self.arguments.len() + self.values.len() + count > MAX_VALUES {
             return Err(Error::builtin(format!("stack overflow ({why})")));
         }
         Ok(())

@@ -11,9 +11,9 @@ use crate::error::{Error, Result};
 use crate::number::is_space;
 
 /// The most captures of a pattern, as in Lua.
-const MOST_CAPTURES: usize = 32;
+const MAX_CAPTURES: usize = 32;
 /// The most open choices. Each `*`, `+`, `-` or `?` of a pattern makes at most one.
-const MOST_CHOICES: usize = 1 << 16;
+const MAX_CHOICES: usize = 1 << 16;
 /// About the work of a repetition between two looks at the meter.
 const STRIDE: usize = 256;
 
@@ -62,7 +62,7 @@ struct Choice {
     /// Where the repetition ends now.
     end: usize,
     /// The earliest end of a greedy repetition. A lazy one has none.
-    least: Option<usize>,
+    min: Option<usize>,
     captures: u8,
     open: u32,
 }
@@ -185,12 +185,12 @@ impl Search {
         Ok(())
     }
 
-    fn choose(&mut self, class: Range<usize>, end: usize, least: Option<usize>) -> Result<()> {
-        if self.choices.len() == MOST_CHOICES {
+    fn choose(&mut self, class: Range<usize>, end: usize, min: Option<usize>) -> Result<()> {
+        if self.choices.len() == MAX_CHOICES {
             return Err(Error::builtin("pattern too complex"));
         }
         let (captures, open) = (self.captures.len() as u8, self.open);
-        self.choices.push(Choice { class, end, least, captures, open });
+        self.choices.push(Choice { class, end, min, captures, open });
         Ok(())
     }
 
@@ -210,8 +210,8 @@ impl Search {
     /// Tries the next length of the newest repetition, or drops that choice.
     fn backtrack(&mut self, subject: &[u8], pattern: &[u8], meter: &Meter) {
         let choice = self.choices.last_mut().expect("the caller has checked");
-        let end = if let Some(least) = choice.least {
-            (choice.end > least).then(|| choice.end - 1)
+        let end = if let Some(min) = choice.min {
+            (choice.end > min).then(|| choice.end - 1)
         } else {
             meter.charge(choice.class.len() as u64 / 2);
             let fits = |&&byte: &&u8| in_class(&pattern[choice.class.clone()], byte);
@@ -229,7 +229,7 @@ impl Search {
 
     /// Returns the bytes that a parenthesis takes, which are none.
     fn open_capture(&mut self, capture: Capture) -> Result<usize> {
-        if self.captures.len() == MOST_CAPTURES {
+        if self.captures.len() == MAX_CAPTURES {
             return Err(Error::builtin("too many captures"));
         }
         self.open |= u32::from(matches!(capture, Capture::Text(_))) << self.captures.len();

@@ -31,9 +31,9 @@ type Functions = &'static [(&'static str, Builtin)];
 type Constants = fn(&mut LibraryBuilder) -> Vec<(&'static str, Value)>;
 
 /// The most values that a builtin takes and returns together, as in Lua.
-const MOST_VALUES: usize = 8000;
+const MAX_VALUES: usize = 8000;
 /// The deepest nesting of JSON and MessagePack. Their readers and writers recurse.
-const MOST_DEPTH: usize = 1000;
+const MAX_DEPTH: usize = 1000;
 
 /// Builtins that no table holds, in the order of `HIDDEN`.
 #[derive(Clone, Copy)]

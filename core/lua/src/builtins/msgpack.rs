@@ -3,7 +3,7 @@
 use alloc::{format, vec::Vec};
 use core::ops::Range;
 
-use super::{Call, Flow, Functions, MOST_DEPTH, MOST_VALUES};
+use super::{Call, Flow, Functions, MAX_DEPTH, MAX_VALUES};
 use crate::error::{Error, Result};
 use crate::heap::Heap;
 use crate::library::LibraryBuilder;
@@ -135,7 +135,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<Flow> {
     let wants_all = limit == 0 && offset == 0;
     let mut unpacker = Unpacker { heap: call.heap, packed, at: offset as usize };
     while unpacker.at < length && (wants_all || (call.values.len() as i64) < limit) {
-        if call.values.len() + 1 == MOST_VALUES {
+        if call.values.len() + 1 == MAX_VALUES {
             let why = "too many return values at once; use unpack_one or unpack_limit instead.";
             return Err(Error::builtin(format!("stack overflow ({why})")));
         }
@@ -164,7 +164,7 @@ impl Unpacker<'_> {
             0xDC..=0xDF => (self.unsigned(2 << (tag & 1))?, tag >= 0xDE),
             _ => return self.scalar(tag),
         };
-        if depth == MOST_DEPTH {
+        if depth == MAX_DEPTH {
             return Err(Error::builtin("stack overflow (in function mp_decode_to_lua_array)"));
         }
         // The count may lie, so the table grows only with the values that are there.

@@ -6,7 +6,7 @@ use super::matcher::{Capture, Outcome, Search};
 use super::string::absolute;
 use super::{Call, Flow, Hidden, Task};
 use crate::error::{Error, Result, until_nul};
-use crate::heap::{Answer, Closure, Heap};
+use crate::heap::{Closure, Dispatch, Heap};
 use crate::value::{Str, Unpacked, Value};
 
 pub(super) fn find(call: &mut Call<'_>) -> Result<Flow> {
@@ -47,20 +47,20 @@ pub(super) fn next_match(call: &mut Call<'_>) -> Result<Flow> {
 
 pub(super) fn gsub(call: &mut Call<'_>) -> Result<Flow> {
     let (subject, pattern) = (call.string(1)?, call.string(2)?);
-    let mut most = call.int_or(4, i64::MAX)?;
+    let mut max = call.int_or(4, i64::MAX)?;
     match call.value(3).unpack() {
         Unpacked::Number(_) | Unpacked::String(_) => _ = call.string(3)?,
         Unpacked::Function | Unpacked::Table(_) => {}
         _ => return Err(Error::argument(3, "string/function/table expected")),
     }
     if call.heap.bytes(pattern).starts_with(b"^") {
-        most = most.min(1);
+        max = max.min(1);
     }
     let matching = Matching::new(call.heap, subject, pattern, 0, true);
     let out = Vec::new();
     call.begin(Substitution {
         matching,
-        most,
+        max,
         count: 0,
         copied: 0,
         out,
@@ -109,9 +109,9 @@ impl Matching {
         })
     }
 
-    /// Adds the captures to the call's values, but at least `least` values.
-    fn push_captures(&self, least: usize, call: &mut Call<'_>) -> Result<()> {
-        for index in 0..self.search.capture_count().max(least) {
+    /// Adds the captures to the call's values, but at least `min` values.
+    fn push_captures(&self, min: usize, call: &mut Call<'_>) -> Result<()> {
+        for index in 0..self.search.capture_count().max(min) {
             call.values.push(self.capture(index, call.heap)?);
         }
         Ok(())
@@ -151,7 +151,7 @@ impl Task for Finding {
 
 struct Substitution {
     matching: Matching,
-    most: i64,
+    max: i64,
     count: i64,
     /// The end of the part of the subject that `out` stands for.
     copied: usize,
@@ -166,7 +166,7 @@ impl Task for Substitution {
         if core::mem::take(&mut self.has_asked) {
             self.replace_by(call.returned, call.heap)?;
         }
-        while self.count < self.most {
+        while self.count < self.max {
             match self.matching.run(call.heap)? {
                 Outcome::Paused => return Ok(Flow::Pause),
                 Outcome::Missing => break,
@@ -181,11 +181,11 @@ impl Task for Substitution {
                 return self.matching.push_captures(1, call).map(|()| Flow::Call);
             } else {
                 let key = self.matching.capture(0, call.heap)?;
-                let answer = call.heap.index(replacement, key, None)?;
-                self.has_asked = matches!(answer, Answer::Ask(..));
-                match answer {
-                    Answer::Known(value) => self.replace_by(value, call.heap)?,
-                    Answer::Ask(method, object) => return call.ask(&[method, object, key]),
+                let reply = call.heap.index(replacement, key, None)?;
+                self.has_asked = matches!(reply, Dispatch::Ask(..));
+                match reply {
+                    Dispatch::Known(value) => self.replace_by(value, call.heap)?,
+                    Dispatch::Ask(method, object) => return call.ask(&[method, object, key]),
                 }
             }
         }

@@ -41,7 +41,7 @@ fn concat(call: &mut Call<'_>) -> Result<Flow> {
 
 fn maxn(call: &mut Call<'_>) -> Result<Flow> {
     let keys = call.heap.pairs(call.table(1)?).filter_map(|(key, _)| key.as_number());
-    Flow::one(keys.fold(0.0, |most, key| if key > most { key } else { most }))
+    Flow::one(keys.fold(0.0, |max, key| if key > max { key } else { max }))
 }
 
 fn insert(call: &mut Call<'_>) -> Result<Flow> {

@@ -8,7 +8,7 @@ use crate::program::{ALL, Capture, Name, Op, Operand, Prototype, Register, WINDO
 use crate::value::Value;
 
 /// The most registers of a function, as in Lua.
-const MOST_REGISTERS: usize = 250;
+const MAX_REGISTERS: usize = 250;
 
 /// The place of a jump whose target is not known yet.
 pub(super) type Jump = usize;
@@ -97,7 +97,7 @@ impl Generator<'_> {
     /// Takes `count` registers and returns the first.
     pub(super) fn reserve(&mut self, count: usize) -> Result<Register> {
         let first = self.free;
-        if first as usize + count > MOST_REGISTERS {
+        if first as usize + count > MAX_REGISTERS {
             return Err(Mistake::new(self.line, "function or expression too complex"));
         }
         self.free += count as u8;

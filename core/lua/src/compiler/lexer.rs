@@ -19,7 +19,7 @@ const SIGNS: [&str; 26] = [
 ];
 
 /// The most tokens of a text. Each takes about 100 bytes until the text is compiled.
-const MOST_TOKENS: usize = 500_000;
+const MAX_TOKENS: usize = 500_000;
 
 /// What messages call the end of the text.
 pub(super) const END: &str = "<eof>";
@@ -60,10 +60,10 @@ impl<'a> Lexer<'a> {
 
     pub(super) fn next(&mut self) -> Result<Lexeme> {
         self.skip_blanks()?;
-        if self.tokens == MOST_TOKENS && self.peek().is_some() {
+        if self.tokens == MAX_TOKENS && self.peek().is_some() {
             return Err(Mistake::new(
                 self.line,
-                format!("chunk has more than {MOST_TOKENS} tokens"),
+                format!("chunk has more than {MAX_TOKENS} tokens"),
             ));
         }
         self.tokens += 1;

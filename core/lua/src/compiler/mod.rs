@@ -16,7 +16,7 @@ use alloc::{boxed::Box, format, vec::Vec};
 use crate::program::{Chunk, SyntaxError, short_name};
 
 /// The longest text. It keeps the ids of strings within 24 bits.
-const MOST_SOURCE: usize = 16 << 20;
+const MAX_SOURCE: usize = 16 << 20;
 
 /// A syntax error without the name of its chunk. Boxed, so that the parser's frames stay small.
 struct Mistake(Box<(u32, Vec<u8>)>);
@@ -37,8 +37,8 @@ pub(crate) fn compile(source: &[u8], name: &[u8]) -> core::result::Result<Chunk,
 }
 
 fn translate(source: &[u8], name: &[u8]) -> Result<Chunk> {
-    if source.len() > MOST_SOURCE {
-        return Err(Mistake::new(1, format!("chunk has more than {MOST_SOURCE} bytes")));
+    if source.len() > MAX_SOURCE {
+        return Err(Mistake::new(1, format!("chunk has more than {MAX_SOURCE} bytes")));
     }
     let tree::Tree { main, mut locals, strings } = parser::parse(source)?;
     let mut prototypes = Vec::new();

@@ -12,7 +12,7 @@ use super::{Mistake, Result};
 use crate::value::{Str, Value};
 
 /// The deepest nesting of blocks and expressions, as in Lua.
-const MOST_LEVELS: usize = 200;
+const MAX_LEVELS: usize = 200;
 /// Binds tighter than every binary operator except `^`.
 const UNARY_PRECEDENCE: u8 = 8;
 
@@ -230,9 +230,9 @@ impl Parser<'_> {
                 break;
             }
             target = self.suffixed()?;
-            let (most, line) = (MOST_LEVELS - self.levels, self.current.line);
-            if targets.len() > most {
-                return Err(self.scopes.current().too_many(most, "variables in assignment", line));
+            let (max, line) = (MAX_LEVELS - self.levels, self.current.line);
+            if targets.len() > max {
+                return Err(self.scopes.current().too_many(max, "variables in assignment", line));
             }
         }
         self.expect("=")?;
@@ -505,7 +505,7 @@ impl Parser<'_> {
 
     fn descend(&mut self) -> Result<()> {
         self.levels += 1;
-        if self.levels > MOST_LEVELS {
+        if self.levels > MAX_LEVELS {
             return Err(Mistake::new(self.current.line, "chunk has too many syntax levels"));
         }
         Ok(())

@@ -7,9 +7,9 @@ use super::{Mistake, Result};
 use crate::value::Str;
 
 /// The most local variables of a function at one time, as in Lua.
-const MOST_LOCALS: usize = 200;
+const MAX_LOCALS: usize = 200;
 /// The most upvalues of a function, as in Lua.
-const MOST_UPVALUES: usize = 60;
+const MAX_UPVALUES: usize = 60;
 
 /// The functions that the parser is in, from the outermost.
 #[derive(Default)]
@@ -65,8 +65,8 @@ impl Scopes {
         line: u32,
     ) -> Result<LocalId> {
         let scope = self.current();
-        if scope.visible.len() + earlier >= MOST_LOCALS {
-            return Err(scope.too_many(MOST_LOCALS, "local variables", line));
+        if scope.visible.len() + earlier >= MAX_LOCALS {
+            return Err(scope.too_many(MAX_LOCALS, "local variables", line));
         }
         self.locals.push(Local { name, is_used: false, is_captured: false, register: 0 });
         Ok(self.locals.len() - 1)
@@ -102,18 +102,18 @@ impl Scope {
         if let Some(index) = self.captured.iter().position(|&known| known == id) {
             return Ok(index as u8);
         }
-        if self.captured.len() == MOST_UPVALUES {
-            return Err(self.too_many(MOST_UPVALUES, "upvalues", line));
+        if self.captured.len() == MAX_UPVALUES {
+            return Err(self.too_many(MAX_UPVALUES, "upvalues", line));
         }
         self.captured.push(id);
         self.function.upvalues.push(outer);
         Ok(self.captured.len() as u8 - 1)
     }
 
-    pub(super) fn too_many(&self, most: usize, what: &str, line: u32) -> Mistake {
+    pub(super) fn too_many(&self, max: usize, what: &str, line: u32) -> Mistake {
         let text = match self.line {
-            0 => format!("main function has more than {most} {what}"),
-            start => format!("function at line {start} has more than {most} {what}"),
+            0 => format!("main function has more than {max} {what}"),
+            start => format!("function at line {start} has more than {max} {what}"),
         };
         Mistake::new(line, text)
     }

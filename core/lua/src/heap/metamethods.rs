@@ -57,7 +57,7 @@ impl Event {
 }
 
 /// The result of an operation, or the metamethod that will give it.
-pub(crate) enum Answer<T> {
+pub(crate) enum Dispatch<T> {
     Known(T),
     /// The metamethod and its first argument.
     Ask(Value, Value),
@@ -82,17 +82,17 @@ impl Heap {
         mut object: Value,
         key: Value,
         mut register: Option<Register>,
-    ) -> Result<Answer<Value>> {
+    ) -> Result<Dispatch<Value>> {
         for _ in 0..LONGEST_CHAIN {
             self.meter.charge(2);
             let own = object.as_table().map(|table| self.get(table, key));
             if let Some(value) = own.filter(|value| !value.is_nil()) {
-                return Ok(Answer::Known(value));
+                return Ok(Dispatch::Known(value));
             }
             match self.metamethod(object, Event::Index) {
-                Some(method) if method.is_function() => return Ok(Answer::Ask(method, object)),
+                Some(method) if method.is_function() => return Ok(Dispatch::Ask(method, object)),
                 Some(next) => (object, register) = (next, None),
-                None if own.is_some() => return Ok(Answer::Known(Value::NIL)),
+                None if own.is_some() => return Ok(Dispatch::Known(Value::NIL)),
                 None => return Err(Error::operand("index", object, register)),
             }
         }
@@ -105,19 +105,19 @@ impl Heap {
         mut object: Value,
         (key, value): (Value, Value),
         mut register: Option<Register>,
-    ) -> Result<Answer<()>> {
+    ) -> Result<Dispatch<()>> {
         for _ in 0..LONGEST_CHAIN {
             self.meter.charge(2);
             let method = self.metamethod(object, Event::NewIndex);
             if let Some(table) = object.as_table() {
                 if method.is_none() || !self.get(table, key).is_nil() {
-                    return self.set(table, key, value).map(Answer::Known);
+                    return self.set(table, key, value).map(Dispatch::Known);
                 }
                 self.writable(table)?;
                 check_key(key)?;
             }
             match method {
-                Some(method) if method.is_function() => return Ok(Answer::Ask(method, object)),
+                Some(method) if method.is_function() => return Ok(Dispatch::Ask(method, object)),
                 Some(next) => (object, register) = (next, None),
                 None => return Err(Error::operand("index", object, register)),
             }

@@ -9,7 +9,7 @@ mod tables;
 use alloc::{borrow::Cow, boxed::Box, format, sync::Arc, vec::Vec};
 
 use self::arena::Arena;
-pub(crate) use self::metamethods::{Answer, Event};
+pub(crate) use self::metamethods::{Dispatch, Event};
 pub(crate) use self::table::Contents;
 pub(crate) use self::tables::{GLOBALS, IN_LIBRARY};
 use crate::cost::{

@@ -24,7 +24,7 @@ pub(crate) struct Contents {
     /// The newest entry of each chain.
     buckets: Box<[u32]>,
     /// The number of entries that fit: 0 or a power of two.
-    room: u32,
+    headroom: u32,
     pub(crate) metatable: Option<Table>,
     pub(crate) is_frozen: bool,
 }
@@ -47,13 +47,13 @@ impl Contents {
 
     /// A copy that can take more keys without moving.
     pub(super) fn copy(&self) -> Self {
-        let mut entries = Vec::with_capacity(self.room as usize);
+        let mut entries = Vec::with_capacity(self.headroom as usize);
         entries.extend_from_slice(&self.entries);
         Self { entries, array: self.array.clone(), buckets: self.buckets.clone(), ..*self }
     }
 
     pub(super) fn memory(&self) -> u64 {
-        TABLE_BYTES + SLOT_BYTES * self.array.len() as u64 + ENTRY_BYTES * self.room as u64
+        TABLE_BYTES + SLOT_BYTES * self.array.len() as u64 + ENTRY_BYTES * self.headroom as u64
     }
 
     /// The place of `key` in the array.
@@ -79,7 +79,7 @@ impl Contents {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.entries.len() == self.room as usize
+        self.entries.len() == self.headroom as usize
     }
 
     /// Adds a key that the table lacks. The key must have a place in the array or in the hash part.
@@ -129,7 +129,7 @@ impl Contents {
     /// Lengthens the array to at least `size`.
     pub(super) fn grow_array(&mut self, size: usize) {
         if size > self.array.len() {
-            self.resize(size, self.room as usize);
+            self.resize(size, self.headroom as usize);
         }
     }
 
@@ -150,10 +150,10 @@ impl Contents {
     }
 
     fn clear_hash_part(&mut self, fields: usize) {
-        let room = if fields == 0 { 0 } else { fields.next_power_of_two() };
-        self.room = room as u32;
-        self.entries = Vec::with_capacity(room);
-        self.buckets = vec![NO_ENTRY; if room > SMALL { room } else { 0 }].into();
+        let headroom = if fields == 0 { 0 } else { fields.next_power_of_two() };
+        self.headroom = headroom as u32;
+        self.entries = Vec::with_capacity(headroom);
+        self.buckets = vec![NO_ENTRY; if headroom > SMALL { headroom } else { 0 }].into();
     }
 
     /// The first pair at or after `position`, which counts the array and then the entries.

@@ -1,7 +1,7 @@
 //! Begins and ends calls.
 
 use super::thread::{After, Frame, Kind};
-use super::{MOST_NESTING, Machine};
+use super::{MAX_NESTING, Machine};
 use crate::builtins::{self, Call, Flow};
 use crate::cost::CALL_STEPS;
 use crate::error::{Error, Result};
@@ -10,7 +10,7 @@ use crate::program::{ALL, Register, WINDOW};
 use crate::value::{Function, Value};
 
 /// The most calls in progress in one thread, as in Lua.
-const MOST_FRAMES: usize = 19_999;
+const MAX_FRAMES: usize = 19_999;
 
 impl Machine {
     /// Pushes the frame for the value at `function`, with the `count` arguments after it.
@@ -23,7 +23,7 @@ impl Machine {
         nesting: u8,
     ) -> Result<()> {
         let (kind, count) = self.callee(function, count)?;
-        if self.thread.frames.len() == MOST_FRAMES {
+        if self.thread.frames.len() == MAX_FRAMES {
             return Err(Error::runtime("stack overflow"));
         }
         self.enter(kind, function, count, after, nesting);
@@ -38,7 +38,7 @@ impl Machine {
         after: After,
     ) -> Result<()> {
         let nesting = self.thread.frame().nesting + 1;
-        if nesting == MOST_NESTING - 1 {
+        if nesting == MAX_NESTING - 1 {
             return Err(Error::runtime("C stack overflow"));
         }
         self.call(function, count, after, nesting)

@@ -7,7 +7,7 @@ use alloc::format;
 use core::mem;
 
 use super::thread::{After, Kind, Status, Thread};
-use super::{MOST_NESTING, Machine};
+use super::{MAX_NESTING, Machine};
 use crate::error::{Error, Result};
 use crate::program::ALL;
 use crate::value::Value;
@@ -24,7 +24,7 @@ impl Machine {
                 self.heap.owned_string(format!("cannot resume {} coroutine", status.word()).into());
             return self.fail_resumer(error);
         }
-        if self.resumers.len() == MOST_NESTING as usize {
+        if self.resumers.len() == MAX_NESTING as usize {
             let error = self.heap.string(b"C stack overflow");
             return self.fail_resumer(error);
         }

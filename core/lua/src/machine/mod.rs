@@ -26,7 +26,7 @@ use crate::run::{Inputs, Stop};
 use crate::value::Value;
 
 /// The deepest nesting of builtins and metamethods, and of coroutines, as in Lua.
-const MOST_NESTING: u8 = 200;
+const MAX_NESTING: u8 = 200;
 
 pub(crate) struct Machine {
     pub(crate) heap: Heap,
@@ -176,7 +176,7 @@ impl Machine {
         &self.thread.stack[frame.base as usize..frame.end as usize]
     }
 
-    pub(crate) fn answer(&mut self, results: &[Value]) {
+    pub(crate) fn reply(&mut self, results: &[Value]) {
         let frame = *self.thread.frame();
         assert!(matches!(frame.kind, Kind::Host(_)), "the script is calling the host");
         self.thread.put(frame.base as usize, results, &mut self.heap.meter);

@@ -6,7 +6,7 @@ use super::Machine;
 use super::thread::{After, Kind};
 use crate::cost::MATH_STEPS;
 use crate::error::{Error, Result};
-use crate::heap::{Answer, Closure, Code, Event, GLOBALS};
+use crate::heap::{Closure, Code, Dispatch, Event, GLOBALS};
 use crate::number::modulo;
 use crate::program::{ALL, Binary, Capture, Op, Operand, Program, Prototype, Register, WINDOW};
 use crate::value::Value;
@@ -134,8 +134,8 @@ impl Machine {
 
     fn index(&mut self, to: Register, (object, register): Named, key: Value) -> Result<()> {
         match self.heap.index(object, key, register)? {
-            Answer::Known(value) => self.set_register(to, value),
-            Answer::Ask(method, object) => {
+            Dispatch::Known(value) => self.set_register(to, value),
+            Dispatch::Ask(method, object) => {
                 self.call_above(&[method, object, key], After::Store(to))?;
             }
         }
@@ -149,8 +149,8 @@ impl Machine {
 
     fn assign(&mut self, (object, register): Named, pair: (Value, Value)) -> Result<()> {
         match self.heap.assign(object, pair, register)? {
-            Answer::Known(()) => Ok(()),
-            Answer::Ask(method, object) => {
+            Dispatch::Known(()) => Ok(()),
+            Dispatch::Ask(method, object) => {
                 self.call_above(&[method, object, pair.0, pair.1], After::Keep(0))
             }
         }
@@ -215,10 +215,10 @@ impl Machine {
         let base = self.thread.frame().base as usize;
         let parts = &self.thread.stack[base + first as usize..=base + last as usize];
         let length = |part: &Value| part.as_string().map_or(24, |part| self.heap.bytes(part).len());
-        let most: u64 = parts.iter().map(|part| length(part) as u64).sum();
-        self.heap.meter.check(most)?;
+        let max: u64 = parts.iter().map(|part| length(part) as u64).sum();
+        self.heap.meter.check(max)?;
         self.text.clear();
-        self.text.reserve(most as usize);
+        self.text.reserve(max as usize);
         for &part in parts {
             self.heap.append(part, &mut self.text);
         }

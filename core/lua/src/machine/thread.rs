@@ -70,7 +70,7 @@ pub(super) enum Kind {
     },
     /// A builtin that has not begun, or is running now.
     Builtin(u16),
-    /// A function of the host that waits for its answer.
+    /// A function of the host that waits for its reply.
     Host(u16),
     /// A builtin that has paused or has called a function.
     Task,

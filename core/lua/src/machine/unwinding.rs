@@ -3,7 +3,7 @@
 use alloc::{format, string::String, vec::Vec};
 
 use super::thread::{After, Frame, Kind};
-use super::{MOST_NESTING, Machine};
+use super::{MAX_NESTING, Machine};
 use crate::error::{Cause, Error, Result, quoting};
 use crate::program::{ALL, Chunk, Op, Origin, Prototype, Register, short_name};
 use crate::run::{Failure, Position, Stop};
@@ -65,7 +65,7 @@ impl Machine {
         let results = match frame.kind {
             Kind::Handled { errors } => {
                 let handler = self.thread.stack[base + 1];
-                if handler.is_function() && errors < MOST_NESTING {
+                if handler.is_function() && errors < MAX_NESTING {
                     self.thread.frame_mut().kind = Kind::Handled { errors: errors + 1 };
                     return self.call_above(&[handler, error], After::Keep(ALL));
                 }

@@ -25,7 +25,7 @@ fn finish(run: &mut Run, kept: &mut Vec<Value>) -> String {
             Stop::Paused => {}
             Stop::Host(ECHO) => {
                 let arguments = run.arguments().to_vec();
-                run.answer(&arguments);
+                run.reply(&arguments);
             }
             Stop::Host(FAIL) => {
                 let error = run.table();
@@ -35,7 +35,7 @@ fn finish(run: &mut Run, kept: &mut Vec<Value>) -> String {
             Stop::Host(_) => {
                 kept.push(run.arguments()[0]);
                 run.keep(run.arguments()[0]);
-                run.answer(&[]);
+                run.reply(&[]);
             }
             Stop::Returned => {
                 let results: Vec<_> = run.results().iter().map(|&value| show(run, value)).collect();
@@ -89,12 +89,12 @@ fn a_kept_function_survives_collections_and_failures() {
 }
 
 #[test]
-fn a_huge_answer_of_the_host_ends_the_run_before_it_is_built() {
+fn a_huge_reply_of_the_host_ends_the_run_before_it_is_built() {
     let limits = Limits { memory: 1 << 20, ..Limits::default() };
     let mut run = start("return pcall(host.echo)", Inputs { limits, ..Inputs::default() });
     assert!(matches!(run.resume(1000), Stop::Host(ECHO)));
     let strings: Vec<_> = (0..1000).map(|_| run.string(&[b'x'; 10_000])).collect();
-    run.answer(&strings);
+    run.reply(&strings);
     assert!(run.memory() < 3 << 20, "{} bytes", run.memory());
     assert_eq!(finish(&mut run, &mut Vec::new()), "Memory");
 }
@@ -153,7 +153,7 @@ fn steps_and_memory_are_pinned() {
 fn the_counts_of_the_written_programs_are_pinned() {
     let judge = Judge::new();
     let counts =
-        crate::programs().into_iter().map(|program| judge.answer(&program.source, u64::MAX));
+        crate::programs().into_iter().map(|program| judge.reply(&program.source, u64::MAX));
     let sums = counts.fold((0, 0), |sums, (_, steps, memory)| (sums.0 + steps, sums.1 + memory));
     assert_eq!(sums, (1_846_931, 4_622_864), "only a new or changed program may change these sums");
 }

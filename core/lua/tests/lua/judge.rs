@@ -1,4 +1,4 @@
-//! The written programs, and how to get the answer to a program. `same-lua` shares this file.
+//! The written programs, and how to get the reply to a program. `same-lua` shares this file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,9 @@ use driftless_lua::{Inputs, Library, Program, Run, Stop};
 /// The script that turns the outcome of a program into one line.
 pub(crate) const JUDGE: &str = include_str!("judge.lua");
 
-/// Begins the line with the answer of Redis, which ends a program.
-pub(crate) const ANSWER: &str = "-->";
-/// Begins a line before a program, with the answer that it has here on purpose.
+/// Begins the line with the reply of Redis, which ends a program.
+pub(crate) const REPLY: &str = "-->";
+/// Begins a line before a program, with the reply that it has here on purpose.
 const OURS: &str = "-- Here: ";
 
 /// A program from a file in `programs`.
@@ -21,7 +21,7 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// The answer that differs on purpose. The first line of the source gives the reason.
+    /// The reply that differs on purpose. The first line of the source gives the reason.
     pub(crate) fn intended_difference(&self) -> Option<&str> {
         self.source.lines().find_map(|line| line.strip_prefix(OURS))
     }
@@ -39,10 +39,10 @@ pub(crate) fn written(folder: &Path) -> Vec<(PathBuf, Vec<Written>)> {
 fn parse(text: &str) -> Vec<Written> {
     let (mut programs, mut lines) = (Vec::new(), Vec::new());
     for line in text.lines().filter(|line| !line.is_empty()) {
-        match line.strip_prefix(ANSWER) {
-            Some(answer) => {
+        match line.strip_prefix(REPLY) {
+            Some(reply) => {
                 let source = std::mem::take(&mut lines).join("\n");
-                programs.push(Written { source, in_redis: answer.trim().to_owned() });
+                programs.push(Written { source, in_redis: reply.trim().to_owned() });
             }
             None => lines.push(line),
         }
@@ -63,13 +63,13 @@ impl Judge {
         Self { library: Library::builder().build(), program }
     }
 
-    /// The answer to `source`, the steps and the memory, after turns of `turn` steps.
-    pub(crate) fn answer(&self, source: &str, turn: u64) -> (String, u64, u64) {
+    /// The reply to `source`, the steps and the memory, after turns of `turn` steps.
+    pub(crate) fn reply(&self, source: &str, turn: u64) -> (String, u64, u64) {
         let mut run = Run::new(&self.library, &self.program, Inputs::default());
         let source = run.string(source.as_bytes());
         let arguments = run.list(vec![source]);
         run.set_global("ARGV", arguments.into());
-        let answer = loop {
+        let reply = loop {
             match run.resume(turn) {
                 Stop::Paused => {}
                 Stop::Returned => break run.display(run.results()[0]),
@@ -77,6 +77,6 @@ impl Judge {
                 stop => break format!("{stop:?}").into(),
             }
         };
-        (String::from_utf8_lossy(&answer).into(), run.steps(), run.memory())
+        (String::from_utf8_lossy(&reply).into(), run.steps(), run.memory())
     }
 }

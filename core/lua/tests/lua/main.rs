@@ -19,9 +19,8 @@ fn written_programs_answer_as_in_redis() {
     assert!(programs.len() >= 200, "only {} programs were found", programs.len());
     let wrong = programs.iter().filter_map(|program| {
         let expected = program.intended_difference().unwrap_or(&program.in_redis);
-        let (answer, ..) = judge.answer(&program.source, u64::MAX);
-        (answer != expected)
-            .then(|| format!("{}\n  not {expected}\n  but {answer}", program.source))
+        let (reply, ..) = judge.reply(&program.source, u64::MAX);
+        (reply != expected).then(|| format!("{}\n  not {expected}\n  but {reply}", program.source))
     });
     let wrong: Vec<_> = wrong.collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -31,9 +30,9 @@ fn written_programs_answer_as_in_redis() {
 fn the_length_of_turns_changes_neither_answers_nor_counts() {
     let judge = Judge::new();
     for Written { source, .. } in programs() {
-        let whole = judge.answer(&source, u64::MAX);
+        let whole = judge.reply(&source, u64::MAX);
         for turn in [1, 7] {
-            assert_eq!(judge.answer(&source, turn), whole, "turns of {turn} steps: {source}");
+            assert_eq!(judge.reply(&source, turn), whole, "turns of {turn} steps: {source}");
         }
     }
 }

@@ -39,7 +39,7 @@ pub(super) enum Reducer {
 pub(super) struct State<'a> {
     /// The rows or the numbers.
     pub(super) count: u64,
-    least: f64,
+    min: f64,
     greatest: f64,
     sum: Sum,
     squares: Sum,
@@ -147,7 +147,7 @@ impl Reducer {
         steps: &mut Steps,
     ) -> Result<(), Error> {
         state.count = state.count.saturating_add(other.count);
-        state.least = state.least.min(other.least);
+        state.min = state.min.min(other.min);
         state.greatest = state.greatest.max(other.greatest);
         state.sum.merge(&other.sum);
         state.squares.merge(&other.squares);
@@ -171,7 +171,7 @@ impl Reducer {
             _ if state.count == 0 => Value::count(0),
             Self::Sum(_) => Value::number(state.sum.total()),
             Self::Average(_) => Value::number(state.mean()),
-            Self::Least(_) => Value::number(state.least),
+            Self::Least(_) => Value::number(state.min),
             Self::Greatest(_) => Value::number(state.greatest),
             Self::Deviation(_) => Value::number(state.deviation()),
             Self::Quantile(_, share) => state.quantile(share),
@@ -185,7 +185,7 @@ impl Reducer {
         steps: &mut Steps,
     ) -> Result<(), Error> {
         state.count += 1;
-        state.least = state.least.min(number);
+        state.min = state.min.min(number);
         state.greatest = state.greatest.max(number);
         match self {
             Self::Sum(_) | Self::Average(_) => state.sum.add(number),
@@ -229,7 +229,7 @@ impl Default for State<'_> {
     fn default() -> Self {
         Self {
             count: 0,
-            least: f64::NAN,
+            min: f64::NAN,
             greatest: f64::NAN,
             sum: Sum::default(),
             squares: Sum::default(),
@@ -305,7 +305,7 @@ impl<'a> Candidate<'a> {
 impl<'a> Wire<'a> for State<'a> {
     fn put(&self, out: &mut Vec<u8>) {
         self.count.put(out);
-        self.least.put(out);
+        self.min.put(out);
         self.greatest.put(out);
         self.sum.put(out);
         self.squares.put(out);
@@ -320,7 +320,7 @@ impl<'a> Wire<'a> for State<'a> {
     fn take(bytes: &mut &'a [u8]) -> Result<Self, Error> {
         Ok(Self {
             count: Wire::take(bytes)?,
-            least: Wire::take(bytes)?,
+            min: Wire::take(bytes)?,
             greatest: Wire::take(bytes)?,
             sum: Wire::take(bytes)?,
             squares: Wire::take(bytes)?,

@@ -243,8 +243,8 @@ impl<'a> Builder<'a> {
         let arrangement = self.section.arrangement.get_or_insert_default();
         arrangement.keys = keys;
         if words.take("MAX") {
-            let most: usize = words.number("MAX")?;
-            arrangement.limit = if most == 0 { arrangement.limit } else { most };
+            let max: usize = words.number("MAX")?;
+            arrangement.limit = if max == 0 { arrangement.limit } else { max };
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::error::Error;
 
 const FRACTION_BITS: u32 = f64::MANTISSA_DIGITS - 1;
 /// The power of two that is the least positive float.
-const LEAST_EXPONENT: i32 = -1_074;
+const MIN_EXPONENT: i32 = -1_074;
 /// The bits from one place of the integer to the next.
 const PLACE_BITS: u32 = 32;
 const PLACES: usize = 64;
@@ -82,7 +82,7 @@ impl Sum {
         // The other digits only decide a tie.
         head |= i128::from(digits[first..last].iter().any(|digit| *digit != 0));
         let shift = (last as u32 * PLACE_BITS).cast_signed();
-        libm::scalbn(head as f64, shift + LEAST_EXPONENT)
+        libm::scalbn(head as f64, shift + MIN_EXPONENT)
     }
 
     pub(super) fn bytes(&self) -> usize {

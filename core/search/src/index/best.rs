@@ -184,16 +184,16 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
         count: usize,
     ) -> Result<(), Error> {
         let documents = self.index.counts.documents as usize;
-        let most = documents.min(places.len() * NAMES_A_MATCH);
+        let max = documents.min(places.len() * NAMES_A_MATCH);
         let likely = count.saturating_mul(documents) / places.len();
-        if likely >= most {
+        if likely >= max {
             return Ok(());
         }
         let own: Vec<Id> = places.iter().map(|at| ids[*at]).collect();
         let among = Places::new(&own, likely);
         let mut found = Vec::with_capacity(count);
         // The records of names come before all others.
-        for record in self.index.records.walk(0..most) {
+        for record in self.index.records.walk(0..max) {
             self.spend(PASS_STEPS)?;
             found.extend(among.of(record::id_at_end(record)).map(|at| places[at]));
             if found.len() == count {

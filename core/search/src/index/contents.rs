@@ -23,12 +23,12 @@ pub struct Content<'a> {
 }
 
 impl<'a, R: Records, D: Document> Reader<'a, R, D> {
-    /// The fields of a hit that this index has. It copies at most about `most` bytes.
+    /// The fields of a hit that this index has. It copies at most about `max` bytes.
     pub fn contents<'q>(
         &mut self,
         query: &'q Query<'_>,
         key: &[u8],
-        most: usize,
+        max: usize,
     ) -> Result<Vec<Content<'q>>, Error>
     where
         'a: 'q,
@@ -43,7 +43,7 @@ impl<'a, R: Records, D: Document> Reader<'a, R, D> {
             if let Some(value) = self.output(query, &output.source, id)? {
                 self.spend((output.name.len() + value.len()) / BYTES_A_STEP)?;
                 bytes += value.len();
-                if bytes > most {
+                if bytes > max {
                     return Err(Error::TooLarge);
                 }
                 contents.push(Content { name: &output.name, value });

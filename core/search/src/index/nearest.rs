@@ -47,7 +47,7 @@ impl<R: Records, D: Document> Reader<'_, R, D> {
         // At least `count` documents are this near already. The scan has put the likely ones first.
         let mut limit = f64::INFINITY;
         for Candidate { id, bounds } in self.sift(probe, count, within)? {
-            if bounds.least > limit {
+            if bounds.min > limit {
                 continue;
             }
             let Some(distance) = self.distance(probe, id)?.filter(|it| *it <= limit) else {
@@ -71,7 +71,7 @@ impl<R: Records, D: Document> Reader<'_, R, D> {
     ) -> Result<Vec<Id>, Error> {
         let mut ids = Vec::new();
         for Candidate { id, bounds } in self.sift(probe, usize::MAX, within)? {
-            if bounds.most <= probe.radius || self.distance(probe, id)?.is_some() {
+            if bounds.max <= probe.radius || self.distance(probe, id)?.is_some() {
                 ids.push(id);
             }
         }

@@ -21,7 +21,7 @@ pub(super) struct Sieve<'a> {
     count: usize,
     limit: f64,
     /// The number of candidates at which the limit is lowered next.
-    room: usize,
+    headroom: usize,
     candidates: Vec<Candidate>,
 }
 
@@ -29,7 +29,13 @@ impl<'a> Sieve<'a> {
     /// Keeps the documents that may be among the `count` nearest within a radius.
     pub(super) fn new(count: usize, radius: f64, hidden: &'a [Id]) -> Self {
         assert!(count > 0, "a scan wants something");
-        Self { hidden, count, limit: radius, room: count.saturating_mul(2), candidates: Vec::new() }
+        Self {
+            hidden,
+            count,
+            limit: radius,
+            headroom: count.saturating_mul(2),
+            candidates: Vec::new(),
+        }
     }
 
     /// No wanted document is farther away than this.
@@ -43,7 +49,7 @@ impl<'a> Sieve<'a> {
             return;
         }
         self.candidates.push(Candidate { id, bounds });
-        if self.candidates.len() >= self.room {
+        if self.candidates.len() >= self.headroom {
             self.lower_limit();
         }
     }
@@ -63,10 +69,10 @@ impl<'a> Sieve<'a> {
         if self.candidates.len() <= self.count {
             return;
         }
-        let by_most = |a: &Candidate, b: &Candidate| a.bounds.most.total_cmp(&b.bounds.most);
+        let by_most = |a: &Candidate, b: &Candidate| a.bounds.max.total_cmp(&b.bounds.max);
         let (_, last, _) = self.candidates.select_nth_unstable_by(self.count - 1, by_most);
-        self.limit = self.limit.min(last.bounds.most);
-        self.candidates.retain(|candidate| candidate.bounds.least <= self.limit);
-        self.room = 2 * self.candidates.len();
+        self.limit = self.limit.min(last.bounds.max);
+        self.candidates.retain(|candidate| candidate.bounds.min <= self.limit);
+        self.headroom = 2 * self.candidates.len();
     }
 }

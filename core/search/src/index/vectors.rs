@@ -122,7 +122,7 @@ impl Vectors {
                     let copy = &block.copies[at * self.copied..][..self.copied];
                     let distance = self.shape.distance(&probe.bytes, copy);
                     if distance <= sieve.limit() {
-                        sieve.add(block.owners[at], Bounds { least: distance, most: distance });
+                        sieve.add(block.owners[at], Bounds { min: distance, max: distance });
                     }
                 }
             });

@@ -187,13 +187,13 @@ impl<'p> Parser<'p> {
     fn comparison(&mut self, id: FieldId, operator: &str) -> Result<Node, Error> {
         self.check_type(id, "NUMERIC")?;
         let bound = ordered(self.number()?);
-        let least = ordered(f64::NEG_INFINITY);
-        let most = ordered(f64::INFINITY);
+        let min = ordered(f64::NEG_INFINITY);
+        let max = ordered(f64::INFINITY);
         let range = match operator {
-            ">" => bound + 1..=most,
-            ">=" => bound..=most,
-            "<" => least..=bound - 1,
-            "<=" => least..=bound,
+            ">" => bound + 1..=max,
+            ">=" => bound..=max,
+            "<" => min..=bound - 1,
+            "<=" => min..=bound,
             _ => bound..=bound,
         };
         let node = Node::Range(id, range);

@@ -65,10 +65,10 @@ fn fill(index: &mut Index, dice: &mut Dice) {
 }
 
 #[test]
-fn any_query_gets_an_answer() {
+fn any_query_gets_a_reply() {
     const SEEDS: u64 = 20_000;
     let indexes = DEFINITIONS.map(|it| index_of::<&str>(it, []));
-    let answered = Cell::new(0);
+    let replied = Cell::new(0);
     each_seed(SEEDS, |dice| {
         let mut index = indexes[dice.below(2)].clone();
         fill(&mut index, dice);
@@ -86,12 +86,12 @@ fn any_query_gets_an_answer() {
         match search(&index, &[vec![&query[..]], dialect, options].concat()) {
             Ok(page) => {
                 assert!(page.hits.len() as u64 <= page.total && page.total <= 2);
-                answered.set(answered.get() + 1);
+                replied.set(replied.get() + 1);
             }
             Err(error) => assert!(matches!(error, Error::Invalid(text) if text.len() < 400)),
         }
     });
-    assert!(answered.get() > SEEDS / 10, "many queries are still sound");
+    assert!(replied.get() > SEEDS / 10, "many queries are still sound");
 }
 
 #[test]

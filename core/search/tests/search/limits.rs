@@ -13,11 +13,11 @@ use crate::store::{
     words,
 };
 
-/// Checks that `most` is the last size that works, and that the error names the limit.
+/// Checks that `max` is the last size that works, and that the error names the limit.
 #[track_caller]
-fn check(most: usize, named: usize, attempt: impl Fn(usize) -> Result<(), Error>) {
-    assert_eq!(attempt(most), Ok(()));
-    let error = attempt(most + 1).unwrap_err().to_string();
+fn check(max: usize, named: usize, attempt: impl Fn(usize) -> Result<(), Error>) {
+    assert_eq!(attempt(max), Ok(()));
+    let error = attempt(max + 1).unwrap_err().to_string();
     assert!(error.contains(&named.to_string()), "{error}");
 }
 

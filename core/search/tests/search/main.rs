@@ -32,9 +32,9 @@ impl Dice {
         items[self.below(items.len())]
     }
 
-    /// From `least` to `most` items.
-    fn some<T>(&mut self, least: usize, most: usize, item: impl Fn(&mut Self) -> T) -> Vec<T> {
-        (0..least + self.below(most - least + 1)).map(|_| item(self)).collect()
+    /// From `min` to `max` items.
+    fn some<T>(&mut self, min: usize, max: usize, item: impl Fn(&mut Self) -> T) -> Vec<T> {
+        (0..min + self.below(max - min + 1)).map(|_| item(self)).collect()
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) struct Value {
     pub(crate) version: u64,
     pub(crate) fields: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) text: Vec<u8>,
-    /// The same text in pieces, as a store keeps a large one.
+    /// The same text in chunks, as a store keeps a large one.
     pub(crate) tree: Option<driftless_json::Tree>,
     pub(crate) first_deadline: Option<u64>,
     pub(crate) last_deadline: Option<u64>,

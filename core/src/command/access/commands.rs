@@ -12,7 +12,7 @@ use crate::command::table::{self, CommandId};
 
 const UNKNOWN: &str = "Unknown command or category name in ACL";
 const SCAN: CommandId = CommandId::named("scan");
-const WORDS: usize = CommandId::MOST / 64;
+const WORDS: usize = CommandId::MAX / 64;
 
 /// A set of commands.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -28,11 +28,11 @@ pub const DEFAULT: &[u8] = b"default";
 pub(crate) const PIN: &str = "settingspass=";
 
 /// Users of a cluster, at most.
-pub const MOST_USERS: u64 = 1024;
+pub const MAX_USERS: u64 = 1024;
 /// Bytes of a password, at most.
-pub const MOST_PASSWORD: usize = 4 << 10;
+pub const MAX_PASSWORD: usize = 4 << 10;
 /// Bytes of the rules of one user, at most.
-pub const MOST_BYTES: usize = 16 << 10;
+pub const MAX_BYTES: usize = 16 << 10;
 
 /// Whether a user can have this name: the rule of Redis, and a length that fits into replies.
 pub fn is_name(name: &[u8]) -> bool {

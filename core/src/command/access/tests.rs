@@ -8,7 +8,7 @@ use crate::command::spec::access::{ACCESS, OW, RO, UPDATE};
 use crate::command::spec::{KeySpec, Places, Spec};
 use crate::command::{CommandId, every, lookup, resolve};
 use crate::resp::ArgsBuffer;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 
 fn made(rules: &str) -> Result<User, &'static str> {
     let words: Vec<&[u8]> =
@@ -268,15 +268,15 @@ fn keys_behind_a_count_need_their_own_right() {
 #[test]
 fn the_last_rule_for_a_command_wins() {
     let every: Vec<_> = every().collect();
-    let mut chance = Chance::new(Seed::from_number(7), 0);
+    let mut rng = Rng::new(Seed::from_number(7), 0);
     for _ in 0..200 {
         let mut rules = String::new();
         let mut allowed = [false; CommandId::COUNT];
-        for _ in 0..chance.between(1, 12) {
-            let plus = chance.chance(1, 2);
-            let spec = every[chance.up_to(every.len() as u64 - 1) as usize];
-            let names: &[&str] = if chance.chance(1, 3) {
-                let bit = chance.up_to(category_count() - 1) as u32;
+        for _ in 0..rng.between(1, 12) {
+            let plus = rng.chance(1, 2);
+            let spec = every[rng.up_to(every.len() as u64 - 1) as usize];
+            let names: &[&str] = if rng.chance(1, 3) {
+                let bit = rng.up_to(category_count() - 1) as u32;
                 for one in every.iter().filter(|one| one.all_categories() >> bit & 1 == 1) {
                     allowed[one.id.at()] = plus;
                 }

@@ -15,7 +15,7 @@ use crate::ring::Level;
 const SYNTAX: &str = "Syntax error";
 const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
 /// The longest hash of a password. One of Argon2id takes about 100 bytes.
-const MOST_HASH: usize = 256;
+const MAX_HASH: usize = 256;
 
 /// How a user logs in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl User {
         let readable = hash.iter().all(u8::is_ascii_graphic);
         let hash = core::str::from_utf8(hash)
             .ok()
-            .filter(|hash| readable && hash.len() <= MOST_HASH && hash.starts_with('$'));
+            .filter(|hash| readable && hash.len() <= MAX_HASH && hash.starts_with('$'));
         let hash = hash.ok_or(SYNTAX)?;
         if !matches!(self.passwords, Passwords::Hashes(_)) {
             self.passwords = Passwords::Hashes(Vec::new());
@@ -161,7 +161,7 @@ impl User {
     }
 
     /// The same for a call of a script of this level, which can call no internal command. Old
-    /// entries of the log depend on these answers, and in them every user may ask for HELP.
+    /// entries of the log depend on these replies, and in them every user may ask for HELP.
     pub(crate) fn check_call(
         &self,
         spec: &Spec,
@@ -177,7 +177,7 @@ impl User {
         for permissions in core::iter::once(&self.root).chain(&self.selectors) {
             match permissions.check(spec, args) {
                 Ok(()) => return Ok(()),
-                // The most specific reason is the answer.
+                // The most specific reason is the reply.
                 Err(why) => denied = denied.max(why),
             }
         }

@@ -12,7 +12,7 @@ use crate::command::transaction::Queued;
 use crate::effort;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::{Grain, KeySet, Store, Value};
 use crate::time::WallTime;
 
@@ -30,7 +30,7 @@ pub(super) struct AllKeys<'a> {
     pub(super) keyspace: Keyspace,
     pub(super) now: WallTime,
     /// The random number of RANDOMKEY.
-    pub(super) chance: u64,
+    pub(super) seed: u64,
     pub(super) draft: &'a Store,
     /// The store, unless the draft has flushed the keyspace. Its `fetched` keys do not count.
     pub(super) frozen: Option<&'a Store>,
@@ -100,7 +100,7 @@ impl AllKeys<'_> {
         let Self { keyspace, draft, .. } = self;
         let mut bytes = Vec::new();
         let mut count = 0;
-        let names = &mut Reply::new(&mut bytes, Proto::Resp2).within(reply.most());
+        let names = &mut Reply::new(&mut bytes, Proto::Resp2).within(reply.max());
         let mut add = |name: &[u8], value: Value<'_>, is_frozen| {
             if self.is_alive(value)
                 && options.wants(name, value)
@@ -138,11 +138,11 @@ impl AllKeys<'_> {
         let Self { keyspace, now, draft, .. } = self;
         let frozen = self.frozen.map_or(0, |frozen| frozen.len(keyspace));
         let last = (frozen + draft.len(keyspace)).checked_sub(1)?;
-        let mut chance = Chance::new(Seed::from_number(self.chance), 0);
+        let mut seed = Rng::new(Seed::from_number(self.seed), 0);
         for _ in 0..DRAWS {
-            let is_frozen = chance.up_to(last) < frozen;
+            let is_frozen = seed.up_to(last) < frozen;
             let store = self.frozen.filter(|_| is_frozen).unwrap_or(draft);
-            let name = store.draw(keyspace, chance.bits(), now)?;
+            let name = store.draw(keyspace, seed.bits(), now)?;
             if !(is_frozen && self.is_fetched(&name)) {
                 return Some(name);
             }
@@ -152,11 +152,11 @@ impl AllKeys<'_> {
 
     /// Some key, if there is one.
     fn any(self) -> Option<Vec<u8>> {
-        let Self { keyspace, now, chance, .. } = self;
+        let Self { keyspace, now, seed, .. } = self;
         let mut place = Some(0);
-        let chosen = self.frozen.and_then(|frozen| frozen.random(keyspace, chance, now));
+        let chosen = self.frozen.and_then(|frozen| frozen.random(keyspace, seed, now));
         let mut found = chosen.filter(|name| !self.is_fetched(name));
-        found = found.or_else(|| self.draft.random(keyspace, chance, now));
+        found = found.or_else(|| self.draft.random(keyspace, seed, now));
         while let Some((frozen, from)) = self.frozen.zip(place).filter(|_| found.is_none()) {
             place = frozen.scan(keyspace, from, 1, &mut |name, value| {
                 if self.is_alive(value) && !self.is_fetched(name) {

@@ -74,7 +74,7 @@ impl Batch {
         let is_whole = is_whole && transactions.iter().any(|it| it.has_script);
         let partitioning = *ring.partitioning();
         let seed = transactions.first().map_or(0, |it| it.seed);
-        let terms = Terms { partitioning, is_whole, most: 0, tells_most: false, seed };
+        let terms = Terms { partitioning, is_whole, max: 0, tells_most: false, seed };
         let rounds = Rounds::new(terms);
         let excerpts = Excerpts::default();
         let mut batch =
@@ -88,10 +88,10 @@ impl Batch {
         self.transactions.iter_mut().for_each(Execution::restart);
         let BatchLimits { usual, serial } = self.limits;
         let terms = self.rounds.terms;
-        let most = if self.is_serial { serial } else { usual };
-        let tells_most = most < serial;
+        let max = if self.is_serial { serial } else { usual };
+        let tells_most = max < serial;
         let is_whole = terms.is_whole || self.roams();
-        self.rounds = Rounds::new(Terms { is_whole, most, tells_most, ..terms });
+        self.rounds = Rounds::new(Terms { is_whole, max, tells_most, ..terms });
         self.excerpts = Excerpts::default();
         let mut hashes: BTreeMap<PartitionId, BTreeSet<u32>> = BTreeMap::new();
         for transaction in &self.transactions {
@@ -117,8 +117,8 @@ impl Batch {
     }
 
     /// The bytes of calls and results that it may hold.
-    pub(crate) fn most(&self) -> usize {
-        self.rounds.terms.most
+    pub(crate) fn max(&self) -> usize {
+        self.rounds.terms.max
     }
 
     /// Whether each round has to go to one engine of one node after the other.
@@ -212,8 +212,8 @@ impl Batch {
     /// next batches, until one is alone. The batch has to restart.
     pub(crate) fn bisect(&mut self, error: &str) {
         self.was_bisected = true;
-        let has_room = self.limits.usual < self.limits.serial;
-        let may_grow = error == TOO_LARGE && has_room && self.running() == 1;
+        let has_headroom = self.limits.usual < self.limits.serial;
+        let may_grow = error == TOO_LARGE && has_headroom && self.running() == 1;
         match &mut self.transactions[..] {
             [_] if may_grow && !self.is_serial => self.is_serial = true,
             // It may fit without them.
@@ -246,7 +246,7 @@ impl Batch {
     }
 
     fn try_advance(&mut self, host: &mut Host<'_>) -> Result<Next, Setback> {
-        let Terms { most, is_whole, .. } = self.rounds.terms;
+        let Terms { max, is_whole, .. } = self.rounds.terms;
         let Self { transactions, rounds, .. } = self;
         let mut busy = BTreeSet::new();
         let mut is_open = false;
@@ -254,7 +254,7 @@ impl Batch {
         // A transaction that runs alone has the usual heap limit, so its heap does not count here.
         let shares = transactions.len() > 1;
         let is_too_large =
-            |it: &Rounds, heaps| it.is_too_large() || shares && it.bytes + heaps > most;
+            |it: &Rounds, heaps| it.is_too_large() || shares && it.bytes + heaps > max;
         for transaction in transactions.iter_mut().filter(|it| it.is_open()) {
             // One that may use any key runs alone.
             let is_alone = is_whole && (transaction.has_script || !transaction.reached.is_empty());
@@ -286,7 +286,7 @@ impl Batch {
         let mut published = Vec::new();
         let replies = transactions.iter_mut().map(|it| it.conclude(rounds, &mut published));
         let replies: Vec<_> = replies.collect::<Result<_, _>>()?;
-        if replies.iter().map(Vec::len).sum::<usize>() > most {
+        if replies.iter().map(Vec::len).sum::<usize>() > max {
             self.bisect(TOO_LARGE);
             return Err(Setback);
         }

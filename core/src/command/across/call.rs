@@ -295,7 +295,7 @@ impl From<Stop<'static>> for Unrun {
 /// Runs the commands of one batch in one partition.
 ///
 /// **Invariant: the effect of a write depends on the locked keys, the time and version of the
-/// locks, and the earlier writes alone.** So a piece repeats its draft exactly.
+/// locks, and the earlier writes alone.** So a write set repeats its draft exactly.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Runner {
     /// The source of the next write's random choices.
@@ -310,7 +310,7 @@ impl Runner {
     }
 
     /// A random number for a read that it does not run itself.
-    pub(super) fn chance(&mut self, now: WallTime) -> u64 {
+    pub(super) fn seed(&mut self, now: WallTime) -> u64 {
         self.place += 1;
         xxh3_64_with_seed(&(self.place as u64).to_le_bytes(), self.seed.0 ^ now.0.rotate_left(32))
     }
@@ -344,9 +344,9 @@ impl Runner {
             if command.undeclared_items(store) > applying.steps {
                 return Err(Stop::Long);
             }
-            store.pin_chance(Some(seed));
+            store.pin_seed(Some(seed));
             let done = command.run(next.place, store, applying, budget, None, reply);
-            store.pin_chance(None);
+            store.pin_seed(None);
             done.map(|()| *self = next)
         };
         if call.action == Action::Run && call.copies.is_empty() {

@@ -38,11 +38,11 @@ pub(super) fn size_in(result: &[u8]) -> Option<u64> {
     result.try_into().ok().map(u64::from_le_bytes)
 }
 
-/// Appends the copy of a key to `out`. It may have `most` bytes.
+/// Appends the copy of a key to `out`. It may have `max` bytes.
 pub(super) fn make(
     (action, key, member): (Action, Key<'_>, &[u8]),
     (store, applying): (&Store, Applying<'_>),
-    most: usize,
+    max: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), Unrun> {
     let now = applying.now;
@@ -56,10 +56,10 @@ pub(super) fn make(
         Content::Items(items) => items.bytes(),
     };
     let bytes = if is_whole { used() } else { 0 };
-    if action == Action::CopySmall && bytes > SMALL.min(most / 8) {
+    if action == Action::CopySmall && bytes > SMALL.min(max / 8) {
         put_u64(out, bytes as u64);
         return Ok(());
-    } else if bytes > most {
+    } else if bytes > max {
         return Err(Unrun::Failed(TOO_LARGE));
     }
     applying.afford(items_for(bytes))?;

@@ -17,10 +17,10 @@ use crate::command::run::{Done, Run, Stop, View};
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::{MALFORMED, Transaction};
+use crate::headroom::Drafted;
 use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Args, Proto, Reply, Value, decode};
 use crate::ring::{Level, Ring};
-use crate::room::Drafted;
 use crate::store::Version;
 use crate::time::Span;
 
@@ -51,7 +51,7 @@ impl Dependent {
         (args, proto): (&Args<'_>, Proto),
         transaction: &Transaction<'_>,
         (ring, horizons): (&Ring, &Horizons),
-        most: usize,
+        max: usize,
     ) -> Option<Self> {
         let partitioning = *ring.partitioning();
         let keys = transaction.keys()?;
@@ -60,7 +60,7 @@ impl Dependent {
             keys.iter().map(|it| it.keyspace).chain(keyspaces).collect();
         let keyspace =
             keyspaces.pop_first().filter(|_| keyspaces.is_empty() && !keys.is_empty())?;
-        let terms = Terms { partitioning, is_whole: false, most, tells_most: false, seed: 0 };
+        let terms = Terms { partitioning, is_whole: false, max, tells_most: false, seed: 0 };
         let mut rounds = Rounds::new(terms);
         let mut sites = BTreeMap::new();
         for key in keys {
@@ -83,14 +83,14 @@ impl Dependent {
     /// The reads of the present round.
     pub(super) fn parts(&self) -> Parts {
         let mut parts = Parts::default();
-        let most = (self.rounds.terms.most as u64).to_le_bytes();
+        let max = (self.rounds.terms.max as u64).to_le_bytes();
         for id in self.awaited() {
             let (names, horizon) = &self.sites[&id];
             let count = names.len().to_string();
             let calls = self.rounds.sites[&id].calls.to_vec();
             let head = [CALLS_RO.name.as_bytes(), count.as_bytes()];
             let names = names.iter().map(Vec::as_slice);
-            let words = head.into_iter().chain(names).chain([&most[..], &calls]);
+            let words = head.into_iter().chain(names).chain([&max[..], &calls]);
             parts.add((id, *horizon), (&CALLS_RO, self.keyspace, Proto::Resp2), words);
         }
         parts
@@ -135,9 +135,9 @@ fn calls_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done
     let View { store, reading, .. } = *view;
     reading.settle((2..args.len() - 2).map(|at| view.key(args.at(at))), store)?;
     view.afford(args.len())?;
-    let most = Reader::new(args.at(args.len() - 2)).u64().map_err(|_| MALFORMED)?;
-    let limits = DraftLimits { most: most as usize, own: usize::MAX, shared: 0 };
-    let mut draft = Draft::at((reading.clock, Version(reading.chance)), store, limits);
+    let max = Reader::new(args.at(args.len() - 2)).u64().map_err(|_| MALFORMED)?;
+    let limits = DraftLimits { max: max as usize, own: usize::MAX, shared: 0 };
+    let mut draft = Draft::at((reading.clock, Version(reading.seed)), store, limits);
     draft.begin(args.at(args.len() - 1).to_vec());
     match draft.run(store, &mut Drafted::default(), (reading.steps, &Cell::new(0))) {
         Ran::Done(results) => {

@@ -44,18 +44,18 @@ pub(super) fn destination<'a>(
 }
 
 /// Runs a command, and discards its changes. Appends `reply | copy of the destination` to `out`,
-/// the first with its length. The copy may have `most` bytes.
+/// the first with its length. The copy may have `max` bytes.
 pub(super) fn derive(
     (call, command): (&Call<'_>, &Queued<'_>),
     (store, applying): (&Store, Applying<'_>),
-    most: usize,
+    max: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), Unrun> {
     let key = destination(command).ok_or(Malformed)?;
     applying.afford(call.items())?;
     let (mut scratch, _) = call.gather(command, store, applying)?;
     // This partition stores nothing, so its quota does not count.
-    let budget = Budget::new(most, Grant::ADMITTED);
+    let budget = Budget::new(max, Grant::ADMITTED);
     let mut reply = Vec::new();
     command.run(
         0,
@@ -65,12 +65,12 @@ pub(super) fn derive(
         None,
         &mut Reply::new(&mut reply, call.proto),
     )?;
-    if budget.claimed() >= most {
+    if budget.claimed() >= max {
         return Err(Unrun::Failed(TOO_LARGE));
     }
     put_bytes(out, &reply);
     if has_stored(&reply) {
-        copies::make((Action::CopyValue, key, b""), (&scratch, applying), most, out)?;
+        copies::make((Action::CopyValue, key, b""), (&scratch, applying), max, out)?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! A draft: the frozen keys of a partition, as the calls of a batch have left them so far. It
 //! shares large values with the store, so any thread can run its calls.
 //!
-//! **Invariant: a draft meets all bounds and quotas, so its piece needs none.**
+//! **Invariant: a draft meets all bounds and quotas, so its write set needs none.**
 
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -21,10 +21,10 @@ use crate::command::search::{LATER, SEARCH_STEP};
 use crate::command::sort::formed_keys;
 use crate::command::transaction::Queued;
 use crate::command::watch::Watched;
+use crate::headroom::Drafted;
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::room::Drafted;
 use crate::rope::Bytes;
 use crate::store::{INDEXED_KEYSPACE, INDEXES, KeySet, Locks, Store, Version};
 use crate::time::WallTime;
@@ -36,7 +36,7 @@ const READ_BYTES: usize = 256 << 10;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DraftLimits {
     /// The most bytes of calls, results and built values that a batch holds at once.
-    pub(crate) most: usize,
+    pub(crate) max: usize,
     /// It may store its `own` part of the free memory. Beyond that, the drafts of its engine may
     /// together store one result, as far as the `shared` memory lasts.
     pub(crate) own: usize,
@@ -81,7 +81,7 @@ pub(crate) struct Draft {
     built: usize,
     stored: usize,
     /// Its own share in the count of its engine, and that of the other drafts.
-    booked: Drafted,
+    accounted: Drafted,
     others: Drafted,
 }
 
@@ -89,8 +89,8 @@ impl Draft {
     /// The draft of a locked store.
     pub(crate) fn new(store: &Store, limits: DraftLimits) -> Self {
         let Locks { batch, at, version, .. } = store.locks().expect("a draft needs its locks");
-        let booked = Drafted { batch, ..Drafted::default() };
-        Self { booked, ..Self::at((at, version), store, limits) }
+        let accounted = Drafted { batch, ..Drafted::default() };
+        Self { accounted, ..Self::at((at, version), store, limits) }
     }
 
     /// The draft of a store that does not change while it is in use.
@@ -113,17 +113,17 @@ impl Draft {
             next: 0,
             results: Vec::new(),
             error: None,
-            limits: DraftLimits { shared: limits.shared.min(limits.most), ..limits },
+            limits: DraftLimits { shared: limits.shared.min(limits.max), ..limits },
             built: 0,
             stored: 0,
-            booked: Drafted::default(),
+            accounted: Drafted::default(),
             others: Drafted::default(),
         }
     }
 
     /// The bytes that all drafts of its batch may return or build.
-    pub(crate) fn most(&self) -> usize {
-        self.limits.most
+    pub(crate) fn max(&self) -> usize {
+        self.limits.max
     }
 
     /// Takes the calls of the next round.
@@ -150,9 +150,9 @@ impl Draft {
         all: &mut Drafted,
         (steps, visited): (usize, &Cell<usize>),
     ) -> Ran {
-        self.book(all);
+        self.account_for(all);
         let done = self.run_calls(Some(store), steps, visited);
-        self.book(all);
+        self.account_for(all);
         match done {
             Ok(()) => {
                 self.calls = Bytes::new();
@@ -201,15 +201,15 @@ impl Draft {
     }
 
     /// Updates its share in the bytes of all drafts of its engine.
-    pub(crate) fn book(&mut self, all: &mut Drafted) {
-        let Drafted { batch, returned, stored } = self.booked;
+    pub(crate) fn account_for(&mut self, all: &mut Drafted) {
+        let Drafted { batch, returned, stored } = self.accounted;
         let [returned, stored] = [(all.returned, returned), (all.stored, stored)]
             .map(|(sum, own)| if all.batch == batch { sum.saturating_sub(own) } else { 0 });
         self.others = Drafted { batch, returned, stored };
-        self.booked = Drafted { batch, returned: self.results.len(), stored: self.stored };
+        self.accounted = Drafted { batch, returned: self.results.len(), stored: self.stored };
         *all = Drafted {
             batch,
-            returned: returned + self.booked.returned,
+            returned: returned + self.accounted.returned,
             stored: stored + self.stored,
         };
     }
@@ -265,44 +265,44 @@ impl Draft {
         }
         // The coordinator would refuse the results of the other drafts and these together.
         let used = self.built.max(self.others.returned + results.len());
-        let room = self.limits.most.saturating_sub(used);
+        let headroom = self.limits.max.saturating_sub(used);
         let start = results.len();
         let mut built = 0;
         match call.action {
             Action::Run | Action::Try | Action::Replace => {
-                let reply = &mut Reply::new(results, call.proto).within(room);
+                let reply = &mut Reply::new(results, call.proto).within(headroom);
                 let command = (call, &call.command(buffer)?);
                 built = self.run_command(command, (store, applying), reply)?;
-                built = if reply.is_spent() { room } else { built };
+                built = if reply.is_spent() { headroom } else { built };
             }
             Action::Derive => {
                 let command = (call, &call.command(buffer)?);
-                derived::derive(command, (&self.keys, applying), room, results)?;
+                derived::derive(command, (&self.keys, applying), headroom, results)?;
             }
             Action::Excerpt => {
                 excerpt::make(call.words, store.ok_or(Malformed)?, self.limits.own, results)?;
             }
             Action::Search => {
-                let reply = &mut Reply::new(results, call.proto).within(room);
+                let reply = &mut Reply::new(results, call.proto).within(headroom);
                 self.search(&buffer.decode(call.words)?, applying, reply)?;
             }
             Action::Limit => {
-                self.limits.most = self.limits.most.min(Reader::new(call.words).u32()? as usize);
+                self.limits.max = self.limits.max.min(Reader::new(call.words).u32()? as usize);
             }
             Action::Formed => {
                 let Queued { spec, keyspace, args } = call.command(buffer)?;
                 let source = self.keys.get(Key { keyspace, name: args.at(1) });
                 applying.afford(copies::items_for(source.map_or(0, |it| it.content.bytes())))?;
-                let names = formed_keys((spec, &args), source, room);
+                let names = formed_keys((spec, &args), source, headroom);
                 let names = names.ok_or(Unrun::Failed(TOO_LARGE))?;
                 for name in &names {
                     put_short(results, name);
                 }
             }
-            _ => self.look(call, (store, applying), room, buffer, results)?,
+            _ => self.look(call, (store, applying), headroom, buffer, results)?,
         }
-        // A call that runs out of room uses all of it. It would not fail in the piece.
-        if built.max(results.len() - start) >= room {
+        // A call that runs out of room uses all of it. It would not fail in the write set.
+        if built.max(results.len() - start) >= headroom {
             return Err(Unrun::Failed(TOO_LARGE));
         }
         self.built += built;
@@ -322,10 +322,10 @@ impl Draft {
             if stores.map(|store| command.undeclared_items(store)).sum::<usize>() > applying.steps {
                 return Err(Unrun::Long);
             }
-            let chance = self.runner.chance(self.now);
+            let seed = self.runner.seed(self.now);
             let Self { now, keys: ref draft, ref fetched, .. } = *self;
             let frozen = (!self.flushed.has(keyspace)).then(|| store.unwrap_or(draft.whole()));
-            AllKeys { keyspace, now, chance, draft, frozen, fetched }.read(command, reply);
+            AllKeys { keyspace, now, seed, draft, frozen, fetched }.read(command, reply);
             return Ok(0);
         }
         // A flush needs the store, so it cannot wait for another thread.
@@ -333,10 +333,10 @@ impl Draft {
         let DraftLimits { own, shared, .. } = self.limits;
         let free = own.max(shared.saturating_sub(self.others.stored)).saturating_sub(self.stored);
         let free = if own == usize::MAX { own } else { free };
-        let budget = Budget::new(reply.most(), Grant::of_node(free));
+        let budget = Budget::new(reply.max(), Grant::of_node(free));
         // A script may have made the arguments, which no node has admitted then.
         if spec.ceiling().is_some() {
-            budget.claim_room(call.words.len()).map_err(|_| Unrun::Failed(OOM))?;
+            budget.claim_headroom(call.words.len()).map_err(|_| Unrun::Failed(OOM))?;
         }
         let how = (Applying { steps, ..applying }, &budget);
         self.runner.run((call, command), &mut self.keys, how, reply)?;
@@ -348,7 +348,7 @@ impl Draft {
             self.flushed = if spec.id == FLUSHALL { all } else { self.flushed.with(keyspace) };
         }
         self.stored += budget.stored();
-        // The piece repeats all writes at once, so only their bytes add up.
+        // The write set repeats all writes at once, so only their bytes add up.
         Ok(if matches!(spec.run, Run::Write(_)) { budget.claimed() } else { 0 })
     }
 
@@ -379,7 +379,7 @@ impl Draft {
         &self,
         call: &Call<'_>,
         (store, applying): (Option<&Store>, Applying<'_>),
-        room: usize,
+        headroom: usize,
         buffer: &mut ArgsBuffer,
         result: &mut Vec<u8>,
     ) -> Result<(), Unrun> {
@@ -393,7 +393,9 @@ impl Draft {
                 let watched = Watched::take(&mut Reader::new(detail))?;
                 result.extend((!watched.holds(key, &self.keys, self.now)).then_some(1));
             }
-            action => copies::make((action, key, detail), (&self.keys, applying), room, result)?,
+            action => {
+                copies::make((action, key, detail), (&self.keys, applying), headroom, result)?
+            }
         }
         Ok(())
     }
@@ -465,7 +467,7 @@ impl Draft {
         let kept = value.filter(|_| !self.flushed.has(key.keyspace));
         self.read.0.push((key.keyspace, key.name.to_vec(), kept.is_some()));
         self.read.1 += key.name.len() + kept.map_or(0, |value| value.content.bytes());
-        let locks = store.locks().filter(|locks| locks.batch == self.booked.batch);
+        let locks = store.locks().filter(|locks| locks.batch == self.accounted.batch);
         if locks.is_some_and(|locks| !locks.keys.covers(key.name)) {
             // It belongs to another partition.
             return value.map_or(Ok(()), |_| Err(Malformed.into()));

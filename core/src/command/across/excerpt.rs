@@ -21,9 +21,9 @@ use crate::resp::{ArgsBuffer, Proto};
 use crate::store::{KeySet, Store};
 
 /// The most bytes of an excerpt. All together get at most an eighth of the limit of their batch.
-const MOST_BYTES: usize = 16 << 10;
+const MAX_BYTES: usize = 16 << 10;
 /// The most bytes that a draft may add to it, since they are not on the node that grants them.
-const MOST_QUOTA: usize = 128 << 10;
+const MAX_QUOTA: usize = 128 << 10;
 
 /// The excerpts for which an attempt has asked.
 #[derive(Debug, Default)]
@@ -43,19 +43,19 @@ pub(crate) struct Excerpt {
 impl Excerpts {
     /// Adds the calls to the first round, as far as they have room.
     pub(super) fn ask(wanted: BTreeMap<PartitionId, KeySet>, rounds: &mut Rounds) -> Self {
-        let free = rounds.terms.most.saturating_sub(rounds.bytes);
-        let most = MOST_BYTES.min(free / 8 / wanted.len().max(1));
+        let free = rounds.terms.max.saturating_sub(rounds.bytes);
+        let max = MAX_BYTES.min(free / 8 / wanted.len().max(1));
         let mut asked = BTreeMap::new();
         for (id, mut keys) in wanted {
             // COPY may name a keyspace out of range. Such a call goes to the leader, and fails.
             keys.retain(|(keyspace, _)| keyspace.0 < KEYSPACES);
             let words = &mut Vec::new();
-            put_u32(words, most as u32);
+            put_u32(words, max as u32);
             for (keyspace, name) in &keys {
                 put_u8(words, keyspace.0);
                 put_short(words, name);
             }
-            if words.len() < most {
+            if words.len() < max {
                 let action = Action::Excerpt;
                 let keyspace = Keyspace(0);
                 let proto = Proto::Resp2;
@@ -118,9 +118,9 @@ pub(super) fn make(
     quota: usize,
     result: &mut Vec<u8>,
 ) -> Result<(), Malformed> {
-    let (most, keys) = parse(words)?;
-    if let Some(chunk) = store.excerpt(&keys, most.min(MOST_BYTES)) {
-        put_u32(result, quota.min(MOST_QUOTA) as u32);
+    let (max, keys) = parse(words)?;
+    if let Some(chunk) = store.excerpt(&keys, max.min(MAX_BYTES)) {
+        put_u32(result, quota.min(MAX_QUOTA) as u32);
         result.extend_from_slice(&chunk);
     }
     Ok(())
@@ -129,10 +129,10 @@ pub(super) fn make(
 /// The most bytes and the keys in the words of a call.
 pub(super) fn parse(words: &[u8]) -> Result<(usize, Vec<Key<'_>>), Malformed> {
     let mut reader = Reader::new(words);
-    let most = reader.u32()? as usize;
+    let max = reader.u32()? as usize;
     let mut keys = Vec::new();
     while !reader.is_empty() {
         keys.push(Key { keyspace: take_keyspace(&mut reader)?, name: reader.short()? });
     }
-    Ok((most, keys))
+    Ok((max, keys))
 }

@@ -30,9 +30,9 @@ use crate::store::{LockSet, Store, Version};
 use crate::time::Instant;
 
 /// The most commands that wait for results, or for earlier commands, at once.
-const MOST_OPEN: usize = 256;
+const MAX_OPEN: usize = 256;
 /// The most scripts that may pass a limit. Each takes another attempt.
-const MOST_ABORTED: usize = 4;
+const MAX_ABORTED: usize = 4;
 
 const UNNAMED: &str = "CROSSSLOT A transaction across partitions must name its keys, so it can use \
     neither patterns nor commands on all keys; nothing was done";
@@ -297,7 +297,7 @@ impl Execution {
     /// The next command that was not reached yet, if it `may_begin` beside the open ones.
     fn reach(&mut self, may_begin: bool) -> Option<(usize, Probe)> {
         let Attempt { replies, open, .. } = &mut self.attempt;
-        (may_begin && replies.len() < self.commands.len() && open.len() < MOST_OPEN).then(|| {
+        (may_begin && replies.len() < self.commands.len() && open.len() < MAX_OPEN).then(|| {
             replies.push(None);
             (replies.len() - 1, Probe::default())
         })
@@ -344,7 +344,7 @@ impl Execution {
                 let reply = &mut Reply::new(&mut result, command.proto);
                 match pending.as_ref().and_then(|pending| pending.put(rounds, reply)) {
                     None => return Ok(None),
-                    Some(Ok(())) => running.answer(result, host.now),
+                    Some(Ok(())) => running.reply(result, host.now),
                     Some(Err(Malformed)) => return Err(self.fail(MALFORMED)),
                 }
                 *call = None;
@@ -370,7 +370,7 @@ impl Execution {
                 }
                 Yield::Aborted(error) => {
                     running.report_calls(host.interpreter);
-                    if self.aborted.len() == MOST_ABORTED && self.form == Form::Atomic {
+                    if self.aborted.len() == MAX_ABORTED && self.form == Form::Atomic {
                         *self = Self { refusal: Some(error), ..Self::default() };
                     } else {
                         self.aborted.insert(place, error);
@@ -388,10 +388,10 @@ impl Execution {
         *reply_bytes += bytes;
         let messages =
             || report.memory() + published.iter().map(|it| it.command.len()).sum::<usize>();
-        if *reply_bytes > rounds.terms.most {
+        if *reply_bytes > rounds.terms.max {
             rounds.hold(*reply_bytes);
         } else if self.form == Form::Pipeline
-            && rounds.bytes + *reply_bytes + messages() > rounds.terms.most / 2
+            && rounds.bytes + *reply_bytes + messages() > rounds.terms.max / 2
         {
             self.cut_short();
         }

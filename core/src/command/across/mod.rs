@@ -5,7 +5,7 @@
 //!   its commands and each `query` into `call`s, and collects these in `rounds`.
 //! * At a participant: a `draft` runs the calls, some with `copies` of foreign keys, some on
 //!   `all_keys`, some for a `derived` value or an `excerpt`.
-//! * At all replicas: the `operations` of the logs, which apply a `piece`.
+//! * At all replicas: the `operations` of the logs, which apply a `write_set`.
 //! * At the client's engine: a `read` needs no locks, thanks to its `horizons`. A `dependent` one
 //!   makes the same calls. Commands in a row form a `pipeline`.
 
@@ -21,12 +21,12 @@ mod execution;
 mod horizons;
 mod operations;
 mod pending;
-mod piece;
 mod pipeline;
 mod query;
 mod read;
 mod rounds;
 mod spread;
+mod write_set;
 
 pub(crate) use batch::{Batch, BatchLimits, Next};
 pub(super) use call::Command;
@@ -37,9 +37,9 @@ pub(crate) use excerpt::Excerpt;
 pub(crate) use execution::{Execution, Host};
 pub(crate) use horizons::{Horizons, dated_replies};
 pub(crate) use operations::{LOCKED, Step, meets_locks, refuses_locked};
-pub(crate) use piece::{LongPiece, Piece};
 pub(crate) use read::{Pass, ReadAcross};
 pub(crate) use rounds::Site;
+pub(crate) use write_set::{LongWriteSet, WriteSet};
 
 use crate::command::operation::names_its_keys;
 use crate::command::spec::Spec;

@@ -3,14 +3,14 @@
 //! | bytes | operation | log |
 //! |---|---|---|
 //! | `36`, batch, [`LockSet`] | lock these keys | a participant |
-//! | `37`, batch, [`Piece`] | run the piece, and unlock | a participant |
-//! | `38`, batch, partition u32, [`Piece`] | keep the piece; an empty one drops it | partition 0 |
+//! | `37`, batch, [`WriteSet`] | run the write set, and unlock | a participant |
+//! | `38`, batch, partition u32, [`WriteSet`] | keep the write set; an empty one drops it | partition 0 |
 //! | `39`, a reply | change nothing, and give this reply | partition 0 |
 
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32};
-use crate::command::across::piece::Piece;
+use crate::command::across::write_set::WriteSet;
 use crate::command::guard::Guard;
 use crate::command::operation::{Applied, items_for, names_its_keys};
 use crate::command::run::Applying;
@@ -35,8 +35,8 @@ pub(crate) const LOCKED: &str =
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step<'a> {
     Lock(BatchId, LockSet<'a>),
-    Finish(BatchId, Piece<'a>),
-    Keep(BatchId, PartitionId, Piece<'a>),
+    Finish(BatchId, WriteSet<'a>),
+    Keep(BatchId, PartitionId, WriteSet<'a>),
     Reply(&'a [u8]),
 }
 
@@ -48,8 +48,8 @@ impl<'a> Step<'a> {
     pub(crate) fn put(self, op: &mut Vec<u8>) {
         let (kind, batch, rest) = match self {
             Self::Lock(batch, keys) => (LOCK, Some(batch), keys.0),
-            Self::Finish(batch, piece) => (FINISH, Some(batch), piece.0),
-            Self::Keep(batch, _, piece) => (KEEP, Some(batch), piece.0),
+            Self::Finish(batch, write_set) => (FINISH, Some(batch), write_set.0),
+            Self::Keep(batch, _, write_set) => (KEEP, Some(batch), write_set.0),
             Self::Reply(reply) => (REPLY, None, reply),
         };
         put_u8(op, kind);
@@ -72,11 +72,11 @@ impl<'a> Step<'a> {
         let mut reader = Reader::new(op);
         Ok(match reader.u8()? {
             LOCK => Self::Lock(BatchId::take(&mut reader)?, LockSet(reader.rest())),
-            FINISH => Self::Finish(BatchId::take(&mut reader)?, Piece(reader.rest())),
+            FINISH => Self::Finish(BatchId::take(&mut reader)?, WriteSet(reader.rest())),
             KEEP => {
                 let batch = BatchId::take(&mut reader)?;
                 let partition = PartitionId(reader.u32()?);
-                Self::Keep(batch, partition, Piece(reader.rest()))
+                Self::Keep(batch, partition, WriteSet(reader.rest()))
             }
             REPLY => Self::Reply(reader.rest()),
             _ => return Err(Malformed),
@@ -96,11 +96,11 @@ impl<'a> Step<'a> {
                 store.lock(Locks { batch, at: now, version, keys });
             }
             Self::Lock(..) => {}
-            Self::Finish(batch, piece) => return piece.finish(batch, applying, store),
-            Self::Keep(.., piece) if items_for(piece.0.len()) > applying.steps => {
+            Self::Finish(batch, write_set) => return write_set.finish(batch, applying, store),
+            Self::Keep(.., write_set) if items_for(write_set.0.len()) > applying.steps => {
                 return Applied::Long;
             }
-            Self::Keep(batch, id, piece) => piece.keep(batch, id, version, store),
+            Self::Keep(batch, id, write_set) => write_set.keep(batch, id, version, store),
             Self::Reply(bytes) => reply.raw(bytes),
         }
         Applied::Whole(0)
@@ -119,7 +119,7 @@ pub(crate) fn meets_locks(spec: &Spec, args: &Args<'_>, keys: LockSet<'_>) -> bo
     }
     if spec.manages_scripts() {
         // Old logs have such writes under locks, so only reads may wait.
-        return spec.uses_texts() && spec.only_answers() && keys.covers_all();
+        return spec.uses_texts() && spec.only_replies() && keys.covers_all();
     }
     let mut names = spec.keys_in(args).map(|(at, _)| args.at(at));
     let stops_in_time = || !keys.covers_all() && Guard::of(spec, args).is_some_and(Guard::is_eager);

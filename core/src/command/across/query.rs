@@ -39,7 +39,7 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
         inquiry
     } else {
         let terms = rounds.terms;
-        let mut new = match Inquiry::begin(spec, &args, terms.partitioning, proto, terms.most) {
+        let mut new = match Inquiry::begin(spec, &args, terms.partitioning, proto, terms.max) {
             Ok(new) => new,
             Err(reply) => return Some(Pending::Ready(reply)),
         };
@@ -69,7 +69,7 @@ pub(super) fn spread(command: &Command, probe: &mut Probe, rounds: &mut Rounds) 
             Ok(Next::Reply(reply) | Next::Failed(reply)) => {
                 // The transaction runs again by itself, where its limit is higher.
                 if rounds.terms.tells_most && Reply::is_too_long(&reply) {
-                    rounds.hold(rounds.terms.most + 1);
+                    rounds.hold(rounds.terms.max + 1);
                 }
                 Some(Pending::Ready(reply))
             }

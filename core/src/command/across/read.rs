@@ -29,9 +29,9 @@ use crate::ring::Ring;
 use crate::time::Span;
 
 /// With more reads than this in a pass, each partition gets all its calls in one read.
-const MOST_PARTS: usize = 1 << 14;
+const MAX_PARTS: usize = 1 << 14;
 /// The bytes of a command that is copied for each partition without a look at the result limit.
-const MOST_COPIED: usize = 1 << 10;
+const MAX_COPIED: usize = 1 << 10;
 
 /// What a read needs next.
 #[derive(Debug)]
@@ -111,7 +111,7 @@ impl Parts {
         &mut self,
         (command, proto): (&Queued<'_>, Proto),
         (partitioning, horizons): (&Partitioning, &Horizons),
-        chance: u64,
+        seed: u64,
     ) -> Option<Merged> {
         let Queued { spec, keyspace, ref args } = *command;
         let row = (spec, keyspace, proto);
@@ -122,7 +122,7 @@ impl Parts {
         let mut homes = keys_of(spec, args, keyspace).map(|key| partitioning.home_of(key));
         let start = self.all.len();
         let rule = match spec.scope {
-            Scope::EveryRead(how) if may_join(spec) && args.encoded_len() <= MOST_COPIED => {
+            Scope::EveryRead(how) if may_join(spec) && args.encoded_len() <= MAX_COPIED => {
                 every.for_each(|id| self.add(place(id), row, whole()));
                 Some((how, Vec::new()))
             }
@@ -132,7 +132,7 @@ impl Parts {
                     self.add(place(id), count, [&b"DBSIZE"[..]].into_iter());
                     self.add(place(id), row, whole());
                 }
-                Some((Merge::Drawn(chance), Vec::new()))
+                Some((Merge::Drawn(seed), Vec::new()))
             }
             Scope::SplitRead(how) => {
                 let mut keys: Vec<_> = homes.zip(1..).collect();
@@ -155,17 +155,17 @@ impl Parts {
             _ => return None,
         };
         let parts = start..self.all.len();
-        (parts.end <= MOST_PARTS).then_some(Merged { parts, proto, rule })
+        (parts.end <= MAX_PARTS).then_some(Merged { parts, proto, rule })
     }
 }
 
 impl ReadAcross {
     /// The transaction in the arguments of EXEC, if it only reads, and passes can do that. Its
-    /// calls and results may have `most` bytes.
+    /// calls and results may have `max` bytes.
     pub(crate) fn new(
         (args, proto): (&Args<'_>, Proto),
         (ring, horizons): (&Ring, &Horizons),
-        (most, chance): (usize, u64),
+        (max, seed): (usize, u64),
     ) -> Option<Self> {
         let partitioning = ring.partitioning();
         let transaction = Transaction::parse(args).ok().filter(Transaction::only_reads)?;
@@ -173,15 +173,15 @@ impl ReadAcross {
         let split = |(place, command): (usize, &Queued<'_>)| {
             let proto = transaction.protos.at(place, proto);
             let is_open = !ring.eventual_keyspaces().has(command.keyspace);
-            let chance = chance.rotate_left(place as u32);
-            parts.split((command, proto), (partitioning, horizons), chance).filter(|_| is_open)
+            let seed = seed.rotate_left(place as u32);
+            parts.split((command, proto), (partitioning, horizons), seed).filter(|_| is_open)
         };
         let commands = transaction.commands.iter().enumerate();
         let merged = transaction.watched.is_empty().then(|| commands.map(split).collect());
         let plan = if let Some(merged) = merged.flatten() {
             Plan::Plain(proto, merged)
         } else {
-            let dependent = Dependent::new((args, proto), &transaction, (ring, horizons), most)?;
+            let dependent = Dependent::new((args, proto), &transaction, (ring, horizons), max)?;
             parts = dependent.parts();
             Plan::Dependent(Box::new(dependent))
         };

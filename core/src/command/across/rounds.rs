@@ -1,6 +1,6 @@
 //! The calls of a batch. They leave in rounds, and a round begins once the last one is answered.
 //!
-//! **Invariant: a participant's piece is its writing calls, in the order in which they ran.** A
+//! **Invariant: a participant's write set is its writing calls, in the order in which they ran.** A
 //! draft gets the writes that it has missed before any further call.
 
 use alloc::collections::BTreeMap;
@@ -64,7 +64,7 @@ pub(super) struct Terms {
     /// Whether it locks whole partitions. Then it may add any.
     pub(super) is_whole: bool,
     /// The limit for the bytes of its calls and results.
-    pub(super) most: usize,
+    pub(super) max: usize,
     /// Whether the first call tells each participant that limit.
     pub(super) tells_most: bool,
     pub(super) seed: u64,
@@ -79,7 +79,7 @@ pub(super) struct Rounds {
     results: BTreeMap<usize, Bytes>,
     /// The number of calls, and of those in rounds that have ended.
     calls: usize,
-    answered: usize,
+    replied: usize,
     /// The bytes of the calls and results that it holds, and the most so far.
     pub(super) bytes: usize,
     pub(super) peak: usize,
@@ -98,7 +98,7 @@ impl Rounds {
             sites,
             results,
             calls: 0,
-            answered: 0,
+            replied: 0,
             bytes: 0,
             peak: 0,
             lock_gap: None,
@@ -110,7 +110,7 @@ impl Rounds {
     pub(super) fn join(&mut self, partition: PartitionId, locks: Vec<u8>) {
         let mut site = Site { locks, ..Site::default() };
         if self.terms.tells_most {
-            let words = &u32::try_from(self.terms.most).unwrap_or(u32::MAX).to_le_bytes();
+            let words = &u32::try_from(self.terms.max).unwrap_or(u32::MAX).to_le_bytes();
             let action = Action::Limit;
             let keyspace = Keyspace(0);
             let proto = Proto::Resp2;
@@ -128,7 +128,7 @@ impl Rounds {
     }
 
     /// A random number, which changes with each call.
-    pub(super) fn chance(&self) -> u64 {
+    pub(super) fn seed(&self) -> u64 {
         xxh3_64_with_seed(&(self.calls as u64).to_le_bytes(), self.terms.seed)
     }
 
@@ -157,7 +157,7 @@ impl Rounds {
         let site = self.sites.get_mut(&partition).expect("it has joined");
         let start = site.calls.len();
         // The batch restarts anyway.
-        if self.peak <= self.terms.most {
+        if self.peak <= self.terms.max {
             call.put(site.calls.tail());
             site.calls.fill(copies);
             site.calls.share_long_tail();
@@ -187,12 +187,12 @@ impl Rounds {
 
     /// Whether it has passed its limit. Then calls and results are missing.
     pub(super) fn is_too_large(&self) -> bool {
-        self.peak > self.terms.most
+        self.peak > self.terms.max
     }
 
     /// Hands over the results of some calls, once their round has ended.
     pub(super) fn take_results(&mut self, calls: &Calls) -> Option<Vec<Bytes>> {
-        if calls.end > self.answered {
+        if calls.end > self.replied {
             return None;
         }
         let results = calls.clone().map(|it| self.results.remove(&it).expect("it is used once"));
@@ -247,7 +247,7 @@ impl Rounds {
             }
         }
         if !self.is_waiting() {
-            self.answered = self.calls;
+            self.replied = self.calls;
         }
         Ok(())
     }

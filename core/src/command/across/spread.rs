@@ -19,9 +19,9 @@ use crate::command::search::Inquiry;
 use crate::command::sort::patterns;
 use crate::command::spec::KeySpec;
 use crate::command::spec::access::{ACCESS, DELETE, RO};
-use crate::command::streams::read::split_by_stream;
 use crate::command::transaction::Queued;
 use crate::command::types::json::{self, FirstError};
+use crate::command::types::streams::read::split_by_stream;
 use crate::ids::{Key, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::rope::{Bytes, Rope};
@@ -140,7 +140,7 @@ impl<'a> Spread<'a> {
         let draw = self.command.call();
         let count = Call { words: &encode(&[b"DBSIZE"]), ..draw };
         let homes = self.command.reach(&rounds.terms.partitioning);
-        let rule = Merge::Drawn(rounds.chance());
+        let rule = Merge::Drawn(rounds.seed());
         let add = |rounds: &mut Rounds| {
             for id in homes {
                 rounds.add(id, &count, false);

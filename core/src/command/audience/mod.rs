@@ -28,7 +28,7 @@ use record::{Record, Topic};
 /// The memory of one count, with its place among the recent changes.
 const COUNT_BYTES: usize = 48;
 /// Even a small audience remembers this many changes.
-const LEAST_RECENT: usize = 64;
+const MIN_RECENT: usize = 64;
 
 /// Whose clients some subscribers are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -177,10 +177,10 @@ impl Audience {
         self.changes += 1;
         self.recent.push_back(topic);
         // More changes than that would be longer than the whole.
-        let most = self.counts.len().max(LEAST_RECENT);
-        self.recent.drain(..self.recent.len().saturating_sub(most));
-        if self.recent.capacity() > 4 * most {
-            self.recent.shrink_to(2 * most);
+        let max = self.counts.len().max(MIN_RECENT);
+        self.recent.drain(..self.recent.len().saturating_sub(max));
+        if self.recent.capacity() > 4 * max {
+            self.recent.shrink_to(2 * max);
         }
     }
 

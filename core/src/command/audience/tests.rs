@@ -2,12 +2,12 @@ use alloc::format;
 
 use super::*;
 use crate::command::Subscribers;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::{Store, Version};
 
 #[test]
 fn a_log_counts_as_the_leader_of_a_channel_does_however_many_changes_it_has_missed() {
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     let [mut here, mut there] = [(); 2].map(|()| Audience::default());
     let mut leader = Subscribers::default();
     let mut store = Store::new(1);
@@ -15,11 +15,11 @@ fn a_log_counts_as_the_leader_of_a_channel_does_however_many_changes_it_has_miss
     let other = Party::Node(NodeId(2));
     for round in 1..=40 {
         for _ in 0..1 << (round % 10) {
-            let kind = ChannelKind::ALL[chance.up_to(2) as usize];
+            let kind = ChannelKind::ALL[rng.up_to(2) as usize];
             let end = if kind == ChannelKind::Pattern { "*" } else { "" };
-            let name = format!("{}{end}", chance.up_to(59));
-            let count = chance.up_to(2) as u32;
-            let is_here = chance.chance(1, 2);
+            let name = format!("{}{end}", rng.up_to(59));
+            let count = rng.up_to(2) as u32;
+            let is_here = rng.chance(1, 2);
             let audience = if is_here { &mut here } else { &mut there };
             audience.set_own(kind, name.as_bytes(), count);
             leader.set(kind, name.as_bytes(), is_here, count);

@@ -5,10 +5,10 @@ use alloc::string::String;
 use core::fmt::{self, Write as _};
 
 use crate::command::connection::{Caller, Facts, VERSION, container, help};
-use crate::command::numbers::integer;
 use crate::command::run::Run;
 use crate::command::spec::flag::{ADMIN, FAST, NOSCRIPT, READONLY};
 use crate::command::spec::{Argument, Spec};
+use crate::command::types::numbers::integer;
 use crate::config;
 use crate::resp::{Args, Reply};
 
@@ -17,7 +17,7 @@ const MODULES: [(&str, u64); 2] = [("ReJSON", 20_803), ("search", 21_005)];
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
-    Spec::new("lolwut", -1, Run::Answer(lolwut), READONLY | FAST)
+    Spec::new("lolwut", -1, Run::Reply(lolwut), READONLY | FAST)
         .docs("server", "5.0.0", "Returns the version of the server, without a picture.", "O(1)")
         .arguments(&[Argument::integer("version").after("VERSION").optional()]),
     container("module").docs(
@@ -27,7 +27,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Depends on subcommand.",
     ),
     help("module|help", "server", "5.0.0"),
-    Spec::new("module|list", 2, Run::Answer(module_list), ADMIN | NOSCRIPT).docs(
+    Spec::new("module|list", 2, Run::Reply(module_list), ADMIN | NOSCRIPT).docs(
         "server",
         "4.0.0",
         "Lists the modules of Redis whose commands are built in.",

@@ -17,9 +17,9 @@ use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::time::{Now, WallTime};
 
 /// Refusals that an engine remembers.
-const MOST_REFUSALS: usize = 128;
+const MAX_REFUSALS: usize = 128;
 /// Bytes of a refused name that it remembers.
-const MOST_OBJECT: usize = 128;
+const MAX_OBJECT: usize = 128;
 /// Entries that ACL LOG shows without a count.
 const SHOWN: usize = 10;
 const NO_FILE: &str = "ERR users are kept by the cluster itself: there is no ACL file";
@@ -51,7 +51,7 @@ impl Denial {
         };
         Self {
             reason,
-            object: object[..object.len().min(MOST_OBJECT)].to_vec(),
+            object: object[..object.len().min(MAX_OBJECT)].to_vec(),
             user: user.to_vec(),
         }
     }
@@ -107,7 +107,7 @@ impl Refusals {
     /// Notes a failed login as `user`.
     pub(crate) fn note_login(&mut self, user: &[u8], by: &Connection, now: Now) {
         let object = b"AUTH".to_vec();
-        let user = user[..user.len().min(MOST_OBJECT)].to_vec();
+        let user = user[..user.len().min(MAX_OBJECT)].to_vec();
         self.note(Denial { reason: "auth", object, user }, 1, "toplevel", &line(by, now), now);
     }
 
@@ -139,7 +139,7 @@ impl Refusals {
         let updated = now.wall;
         let entry = Entry { id, count, denial, context, client, created, updated };
         self.entries.push_front(entry);
-        self.entries.truncate(MOST_REFUSALS);
+        self.entries.truncate(MAX_REFUSALS);
     }
 
     /// Forgets all refusals.
@@ -147,9 +147,9 @@ impl Refusals {
         self.entries.clear();
     }
 
-    fn put(&self, most: usize, now: Now, reply: &mut Reply<'_>) {
-        reply.array(self.entries.len().min(most));
-        for entry in self.entries.iter().take(most) {
+    fn put(&self, max: usize, now: Now, reply: &mut Reply<'_>) {
+        reply.array(self.entries.len().min(max));
+        for entry in self.entries.iter().take(max) {
             reply.map(10);
             let age = now.wall.0.saturating_sub(entry.created.0);
             let seconds = alloc::format!("{}.{:03}", age / 1_000, age % 1_000);
@@ -213,7 +213,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on users.",
         "Depends on subcommand.",
     ),
-    row("acl|cat", -2, Run::Answer(cat), 0)
+    row("acl|cat", -2, Run::Reply(cat), 0)
         .docs(
             "server",
             "6.0.0",
@@ -221,7 +221,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "O(1) since the categories and commands are a fixed set.",
         )
         .arguments(&[Argument::string("category").optional()]),
-    row("acl|dryrun", -4, Run::Answer(dry_run), ADMIN)
+    row("acl|dryrun", -4, Run::Reply(dry_run), ADMIN)
         .docs(
             "server",
             "7.0.0",
@@ -237,7 +237,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .docs("server", "6.0.0", "Returns a random password.", "O(1)")
         .arguments(&[Argument::integer("bits").optional()]),
     help("acl|help", "server", "6.0.0"),
-    row("acl|load", 2, Run::Answer(|_, _, reply| reply.error(NO_FILE)), ADMIN).docs(
+    row("acl|load", 2, Run::Reply(|_, _, reply| reply.error(NO_FILE)), ADMIN).docs(
         "server",
         "6.0.0",
         "Not supported: the cluster stores the users itself.",
@@ -255,13 +255,13 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             &[Argument::integer("count"), Argument::word("reset", "RESET")],
         )
         .optional()]),
-    row("acl|save", 2, Run::Answer(|_, _, reply| reply.error(NO_FILE)), ADMIN).docs(
+    row("acl|save", 2, Run::Reply(|_, _, reply| reply.error(NO_FILE)), ADMIN).docs(
         "server",
         "6.0.0",
         "Not supported: the cluster stores the users itself.",
         "O(1)",
     ),
-    row("acl|whoami", 2, Run::Answer(|_, caller, reply| reply.bulk(caller.connection.user())), 0)
+    row("acl|whoami", 2, Run::Reply(|_, caller, reply| reply.bulk(caller.connection.user())), 0)
         .docs("server", "6.0.0", "Returns the name of the connection's user.", "O(1)"),
 ];
 

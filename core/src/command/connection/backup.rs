@@ -53,7 +53,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("bgsave", -1, Run::Session(bgsave), ADMIN | NOSCRIPT | NO_ASYNC_LOADING)
         .docs("server", "1.0.0", "Begins a backup into the folder of the node.", "O(1)")
         .arguments(&[Argument::word("schedule", "SCHEDULE").optional()]),
-    Spec::new("lastsave", 1, Run::Answer(lastsave), LOADING | STALE | FAST)
+    Spec::new("lastsave", 1, Run::Reply(lastsave), LOADING | STALE | FAST)
         .categories(DANGEROUS)
         .docs("server", "1.0.0", "Returns the Unix time of the last backup of the node.", "O(1)"),
     Spec::new("save", 1, Run::Session(save), ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
@@ -101,7 +101,7 @@ impl Saves {
         self.is_wanted || self.begun > self.ended
     }
 
-    /// The answer to LASTSAVE: 0 without a backup.
+    /// The reply to LASTSAVE: 0 without a backup.
     pub(super) fn last_s(&self) -> u64 {
         self.last_at.map_or(0, |at| at.0 / 1_000)
     }

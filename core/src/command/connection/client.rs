@@ -59,11 +59,11 @@ pub struct KillFilter {
     oldest_seconds: Option<u64>,
     user: Option<Vec<u8>>,
     kind: Option<ClientType>,
-    /// Whether the answer is OK instead of a count.
+    /// Whether the reply is OK instead of a count.
     by_address: bool,
 }
 
-/// The answer of CLIENT KILL if no client has the address.
+/// The reply of CLIENT KILL if no client has the address.
 pub(crate) const NO_SUCH_CLIENT: &str = "ERR No such client";
 const SYNTAX: &str = "ERR syntax error";
 
@@ -83,13 +83,13 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on connections.",
         "Depends on subcommand.",
     ),
-    row("client|caching", 3, Run::Answer(tracking::caching), NO_MULTI)
+    row("client|caching", 3, Run::Reply(tracking::caching), NO_MULTI)
         .docs("connection", "6.0.0", "Decides whether the next command is tracked.", "O(1)")
         .arguments(&[Argument::one_of(
             "mode",
             &[Argument::word("yes", "YES"), Argument::word("no", "NO")],
         )]),
-    row("client|capa", -3, Run::Answer(|_, _, reply| reply.ok()), 0)
+    row("client|capa", -3, Run::Reply(|_, _, reply| reply.ok()), 0)
         .docs(
             "connection",
             "8.0.0",
@@ -97,26 +97,26 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "O(1)",
         )
         .arguments(&[Argument::string("capability").multiple()]),
-    row("client|getname", 2, Run::Answer(getname), 0).docs(
+    row("client|getname", 2, Run::Reply(getname), 0).docs(
         "connection",
         "2.6.9",
         "Returns the name of the connection.",
         "O(1)",
     ),
-    row("client|getredir", 2, Run::Answer(tracking::redirection), 0).docs(
+    row("client|getredir", 2, Run::Reply(tracking::redirection), 0).docs(
         "connection",
         "6.0.0",
         "Returns where invalidations for this connection are sent.",
         "O(1)",
     ),
     help("client|help", "connection", "5.0.0").categories(CONNECTION),
-    row("client|id", 2, Run::Answer(|_, caller, reply| reply.count(caller.connection.id)), 0).docs(
+    row("client|id", 2, Run::Reply(|_, caller, reply| reply.count(caller.connection.id)), 0).docs(
         "connection",
         "5.0.0",
         "Returns the number of the connection.",
         "O(1)",
     ),
-    row("client|info", 2, Run::Answer(info), 0).tips(&["nondeterministic_output"]).docs(
+    row("client|info", 2, Run::Reply(info), 0).tips(&["nondeterministic_output"]).docs(
         "connection",
         "6.2.0",
         "Describes the connection.",
@@ -160,7 +160,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::string("client-type").after("TYPE").optional(),
             Argument::integer("client-id").after("ID").optional().multiple(),
         ]),
-    row("client|maint_notifications", -3, Run::Answer(maintenance), 0)
+    row("client|maint_notifications", -3, Run::Reply(maintenance), 0)
         .docs("connection", "8.4.0", "Turns notices of maintenance on or off.", "O(1)")
         .arguments(&[
             Argument::one_of("status", &[ON, OFF]),
@@ -169,7 +169,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     row(
         "client|no-evict",
         3,
-        Run::Answer(|args, caller, reply| switch(args, &mut caller.connection.no_evict, reply)),
+        Run::Reply(|args, caller, reply| switch(args, &mut caller.connection.no_evict, reply)),
         ADMIN,
     )
     .docs(
@@ -182,7 +182,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     row(
         "client|no-touch",
         3,
-        Run::Answer(|args, caller, reply| switch(args, &mut caller.connection.no_touch, reply)),
+        Run::Reply(|args, caller, reply| switch(args, &mut caller.connection.no_touch, reply)),
         0,
     )
     .docs(
@@ -202,10 +202,10 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             )
             .optional(),
         ]),
-    row("client|reply", 3, Run::Answer(reply_mode), 0)
+    row("client|reply", 3, Run::Reply(reply_mode), 0)
         .docs("connection", "3.2.0", "Turns replies to the connection on or off.", "O(1)")
         .arguments(&[Argument::one_of("action", &[ON, OFF, Argument::word("skip", "SKIP")])]),
-    row("client|setinfo", 4, Run::Answer(hello::set_info), 0)
+    row("client|setinfo", 4, Run::Reply(hello::set_info), 0)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .docs("connection", "7.2.0", "Sets the name or version of the client's library.", "O(1)")
         .arguments(&[Argument::one_of(
@@ -215,7 +215,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
                 Argument::string("libver").after("LIB-VER"),
             ],
         )]),
-    row("client|setname", 3, Run::Answer(hello::set_name), 0)
+    row("client|setname", 3, Run::Reply(hello::set_name), 0)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .docs("connection", "2.6.9", "Names the connection.", "O(1)")
         .arguments(&[Argument::string("connection-name")]),
@@ -231,7 +231,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::word("optout", "OPTOUT").optional(),
             Argument::word("noloop", "NOLOOP").optional(),
         ]),
-    row("client|trackinginfo", 2, Run::Answer(tracking::info), 0).docs(
+    row("client|trackinginfo", 2, Run::Reply(tracking::info), 0).docs(
         "connection",
         "6.2.0",
         "Describes the notices of changed keys that the client gets.",
@@ -492,10 +492,10 @@ impl KillFilter {
             && self.user.as_ref().is_none_or(|user| user == connection.user())
             && is(&self.address, &connection.address)
             && is(&self.local, &connection.local)
-            && self.oldest_seconds.is_none_or(|least| age >= least)
+            && self.oldest_seconds.is_none_or(|min| age >= min)
     }
 
-    /// Whether the answer is OK instead of a count.
+    /// Whether the reply is OK instead of a count.
     pub(crate) fn by_address(&self) -> bool {
         self.by_address
     }

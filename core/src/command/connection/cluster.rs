@@ -127,7 +127,7 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
 /// CLUSTER REPLICAS, by one of its names.
 const fn replicas_row(name: &'static str, since: &'static str) -> Spec {
     const NODE: &[Argument] = &[Argument::string("node-id")];
-    row(name, 3, Run::Answer(replicas), ADMIN)
+    row(name, 3, Run::Reply(replicas), ADMIN)
         .docs(
             "cluster",
             since,
@@ -139,14 +139,12 @@ const fn replicas_row(name: &'static str, since: &'static str) -> Spec {
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
-    Spec::new("asking", 1, Run::Answer(|_, _, reply| reply.ok()), FAST)
-        .categories(CONNECTION)
-        .docs(
-            "cluster",
-            "3.0.0",
-            "Allows the next command in a slot that is being imported.",
-            "O(1)",
-        ),
+    Spec::new("asking", 1, Run::Reply(|_, _, reply| reply.ok()), FAST).categories(CONNECTION).docs(
+        "cluster",
+        "3.0.0",
+        "Allows the next command in a slot that is being imported.",
+        "O(1)",
+    ),
     container("cluster").docs(
         "cluster",
         "3.0.0",
@@ -156,19 +154,19 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new(
         "cluster|countkeysinslot",
         3,
-        Run::Answer(|_, caller, reply| told(caller, reply, |_, reply| reply.error(NOT_COUNTED))),
+        Run::Reply(|_, caller, reply| told(caller, reply, |_, reply| reply.error(NOT_COUNTED))),
         STALE,
     )
     .docs("cluster", "3.0.0", "Not supported: keys are not counted by slot.", "O(1)")
     .arguments(&[Argument::integer("slot")]),
     help("cluster|help", "cluster", "5.0.0"),
-    row("cluster|info", 2, Run::Answer(|_, caller, reply| info(caller, reply)), 0)
+    row("cluster|info", 2, Run::Reply(|_, caller, reply| info(caller, reply)), 0)
         .tips(&["nondeterministic_output"])
         .docs("cluster", "3.0.0", "Describes the state of the cluster.", "O(1)"),
     row(
         "cluster|keyslot",
         3,
-        Run::Answer(|args, _, reply| reply.integer(i64::from(slot_of(args.at(2))))),
+        Run::Reply(|args, _, reply| reply.integer(i64::from(slot_of(args.at(2))))),
         0,
     )
     .docs(
@@ -178,20 +176,20 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "O(N) where N is the length of the key.",
     )
     .arguments(&[Argument::string("key")]),
-    row("cluster|myid", 2, Run::Answer(|_, caller, reply| told(caller, reply, my_id)), 0).docs(
+    row("cluster|myid", 2, Run::Reply(|_, caller, reply| told(caller, reply, my_id)), 0).docs(
         "cluster",
         "3.0.0",
         "Returns the id of the node.",
         "O(1)",
     ),
-    row("cluster|myshardid", 2, Run::Answer(|_, caller, reply| told(caller, reply, shard_id)), 0)
+    row("cluster|myshardid", 2, Run::Reply(|_, caller, reply| told(caller, reply, shard_id)), 0)
         .docs(
             "cluster",
             "7.2.0",
             "Returns the id of the shard, which is that of its master.",
             "O(1)",
         ),
-    row("cluster|nodes", 2, Run::Answer(|_, caller, reply| told(caller, reply, nodes)), 0)
+    row("cluster|nodes", 2, Run::Reply(|_, caller, reply| told(caller, reply, nodes)), 0)
         .tips(&["nondeterministic_output"])
         .docs(
             "cluster",
@@ -200,7 +198,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "O(N) where N is the number of nodes.",
         ),
     replicas_row("cluster|replicas", "5.0.0"),
-    row("cluster|shards", 2, Run::Answer(|_, caller, reply| told(caller, reply, shards)), 0)
+    row("cluster|shards", 2, Run::Reply(|_, caller, reply| told(caller, reply, shards)), 0)
         .tips(&["nondeterministic_output"])
         .docs(
             "cluster",
@@ -209,7 +207,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "O(N) where N is the number of nodes.",
         ),
     replicas_row("cluster|slaves", "3.0.0").replaced("5.0.0", "`CLUSTER REPLICAS`"),
-    row("cluster|slots", 2, Run::Answer(slots), 0)
+    row("cluster|slots", 2, Run::Reply(slots), 0)
         .tips(&["nondeterministic_output"])
         .docs(
             "cluster",
@@ -218,10 +216,10 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "O(N) where N is the number of nodes.",
         )
         .replaced("7.0.0", "`CLUSTER SHARDS`"),
-    row("readonly", 1, Run::Answer(|_, caller, reply| read_only(true, caller, reply)), FAST)
+    row("readonly", 1, Run::Reply(|_, caller, reply| read_only(true, caller, reply)), FAST)
         .categories(CONNECTION)
         .docs("cluster", "3.0.0", "Allows reads from replicas.", "O(1)"),
-    row("readwrite", 1, Run::Answer(|_, caller, reply| read_only(false, caller, reply)), FAST)
+    row("readwrite", 1, Run::Reply(|_, caller, reply| read_only(false, caller, reply)), FAST)
         .categories(CONNECTION)
         .docs("cluster", "3.0.0", "Forbids reads from replicas.", "O(1)"),
 ];

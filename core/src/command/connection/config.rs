@@ -8,13 +8,13 @@ use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
 use crate::config::{ClientSettings, MAXMEMORY_OF_ALL_NODES, STANDALONE};
+use crate::headroom::{Policy, parse_bytes};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::room::{Policy, parse_bytes};
 use crate::store::EVENTS;
 
 /// The largest whole number that a setting may be.
-const MOST_NUMBER: i64 = i32::MAX as i64;
+const MAX_NUMBER: i64 = i32::MAX as i64;
 
 /// A setting as CONFIG shows it.
 #[derive(Debug)]
@@ -260,7 +260,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on settings.",
         "Depends on subcommand.",
     ),
-    command("config|get", -3, Run::Answer(get))
+    command("config|get", -3, Run::Reply(get))
         .docs("server", "2.0.0", "Returns settings.", "O(N) where N is the number of settings.")
         .arguments(&[Argument::string("parameter").multiple()]),
     help("config|help", "server", "5.0.0"),
@@ -270,7 +270,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Resets the counters of INFO.",
         "O(1)",
     ),
-    command("config|rewrite", 2, Run::Answer(rewrite)).docs(
+    command("config|rewrite", 2, Run::Reply(rewrite)).docs(
         "server",
         "2.8.0",
         "Not supported: nodes never change their configuration file.",
@@ -382,22 +382,22 @@ fn check_value(kind: Kind, value: &[u8]) -> Result<String, String> {
     let found = match kind {
         Kind::Fixed => return Err(IMMUTABLE.to_string()),
         Kind::Shared => return Err("it concerns all nodes: set it by itself".to_string()),
-        Kind::Ignored => return check_value(Kind::Number(-MOST_NUMBER), value),
+        Kind::Ignored => return check_value(Kind::Number(-MAX_NUMBER), value),
         Kind::Without => {
             return Err("the server does not support it: it stays as it is".to_string());
         }
-        Kind::Number(least) => match text.parse::<i64>() {
-            Ok(number) if (least..=MOST_NUMBER).contains(&number) => number.to_string(),
+        Kind::Number(min) => match text.parse::<i64>() {
+            Ok(number) if (min..=MAX_NUMBER).contains(&number) => number.to_string(),
             Ok(_) => {
                 return Err(alloc::format!(
-                    "argument must be between {least} and {MOST_NUMBER} inclusive"
+                    "argument must be between {min} and {MAX_NUMBER} inclusive"
                 ));
             }
             Err(_) => return Err("argument couldn't be parsed into an integer".to_string()),
         },
-        Kind::Memory(least) => match parse_bytes(text).ok_or("argument must be a memory value")? {
-            bytes if bytes < least => {
-                return Err(alloc::format!("argument must be at least {least} bytes"));
+        Kind::Memory(min) => match parse_bytes(text).ok_or("argument must be a memory value")? {
+            bytes if bytes < min => {
+                return Err(alloc::format!("argument must be at least {min} bytes"));
             }
             bytes => bytes.to_string(),
         },

@@ -20,7 +20,7 @@ pub struct Buffered {
     pub output: usize,
     /// The memory that holds them, and that of the socket's send buffer.
     pub output_capacity: usize,
-    /// All answers that the client has ever read out of that buffer.
+    /// All replies that the client has ever read out of that buffer.
     pub drained: u64,
 }
 

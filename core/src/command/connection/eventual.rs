@@ -20,7 +20,7 @@ pub struct EventualCounts {
     pub added: u64,
     /// Records that comparisons have removed.
     pub removed: u64,
-    /// Bytes of the requests and pieces of these comparisons.
+    /// Bytes of the requests and chunks of these comparisons.
     pub bytes: u64,
     /// How often this node began to stand in for a partition.
     pub stand_ins: u64,

@@ -1,4 +1,4 @@
-//! The facts about a node that its answers show.
+//! The facts about a node that its replies show.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,18 +10,18 @@ use crate::command::connection::cluster::ClusterFacts;
 use crate::command::connection::config::Settings;
 use crate::command::connection::eventual::{EventualCounts, EventualFacts};
 use crate::command::connection::{Role, Saves, SentinelFacts, SlowLog, Spikes};
+use crate::headroom::{Occupancy, Resource};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::latency::{Histogram, Times};
 use crate::placement::KeyspaceSet;
 use crate::ring::{Ring, Silent, Space};
-use crate::room::{Occupancy, Resource};
 use crate::time::Span;
 
 /// Measurements of the driver of an engine. All numbers only grow, except those of memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Measured {
-    /// Time spent in turns, from reading the clock until the answers have left.
+    /// Time spent in turns, from reading the clock until the replies have left.
     pub busy: Span,
     /// Bytes from clients of this engine.
     pub input_bytes: u64,
@@ -58,7 +58,7 @@ pub struct Facts<'a> {
     pub run_id: &'a str,
     /// The port clients connect to.
     pub port: u16,
-    /// The port of the HTTP door; 0: none.
+    /// The port of the HTTP listener; 0: none.
     pub http_port: u16,
     /// The operating system's number of the process.
     pub process: u32,
@@ -82,7 +82,7 @@ pub struct Facts<'a> {
     /// Clients connected.
     pub clients: u64,
     /// Clients that may be connected at once.
-    pub most_clients: u64,
+    pub max_clients: u64,
     /// Clients that wait in a blocking command.
     pub blocked_clients: u64,
     /// Clients that have subscribed to a channel or a pattern.
@@ -94,7 +94,7 @@ pub struct Facts<'a> {
     /// The most that they have taken.
     pub memory_peak: u64,
     /// The limits of this node, and what counts towards them.
-    pub room: Option<Occupancy>,
+    pub headroom: Option<Occupancy>,
     /// What this node has run out of.
     pub full: Option<Resource>,
     /// The measurements of the driver.
@@ -109,7 +109,7 @@ pub struct Facts<'a> {
     pub times: &'a [Times],
     /// Their durations, in the same order.
     pub histograms: &'a [Histogram],
-    /// Whether the answer will be merged with those of other engines.
+    /// Whether the reply will be merged with those of other engines.
     pub is_part: bool,
     /// The slow log of the node. Only SLOWLOG needs it.
     pub slow_log: &'a SlowLog,
@@ -254,13 +254,13 @@ impl<'a> Facts<'a> {
             settings,
             loading: false,
             clients: 0,
-            most_clients: 0,
+            max_clients: 0,
             blocked_clients: 0,
             subscribed_clients: 0,
             subscriptions: [0; 3],
             memory: 0,
             memory_peak: 0,
-            room: None,
+            headroom: None,
             full: None,
             measured: Measured::default(),
             connections: 0,

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::command::access::{Account, DEFAULT, MOST_PASSWORD, Passwords};
+use crate::command::access::{Account, DEFAULT, MAX_PASSWORD, Passwords};
 use crate::command::connection::withheld::reads_notices;
 use crate::command::connection::{Caller, Connection, Effect, Facts, VERSION, integer};
 use crate::command::run::Run;
@@ -34,7 +34,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     row("auth", -2, Run::Session(auth), USUAL | FAST | NO_AUTH | ALLOW_BUSY)
         .docs("connection", "1.0.0", "Authenticates the connection.", "O(1)")
         .arguments(&[Argument::string("username").optional(), Argument::string("password")]),
-    row("echo", 2, Run::Answer(|args, _, reply| reply.bulk(args.at(1))), LOADING | STALE | FAST)
+    row("echo", 2, Run::Reply(|args, _, reply| reply.bulk(args.at(1))), LOADING | STALE | FAST)
         .docs("connection", "1.0.0", "Returns its argument.", "O(1)")
         .arguments(&[Argument::string("message")]),
     row("hello", -1, Run::Session(hello), USUAL | FAST | NO_AUTH | ALLOW_BUSY)
@@ -58,20 +58,20 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             ],
         )
         .optional()]),
-    row("ping", -1, Run::Answer(ping), FAST)
+    row("ping", -1, Run::Reply(ping), FAST)
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
         .docs("connection", "1.0.0", "Returns PONG, or its argument.", "O(1)")
         .arguments(&[Argument::string("message").optional()]),
     row("quit", -1, Run::Session(quit), USUAL | FAST | NO_AUTH | ALLOW_BUSY)
         .docs("connection", "1.0.0", "Closes the connection.", "O(1)")
         .replaced("7.2.0", "just closing the connection"),
-    row("reset", 1, Run::Answer(reset), USUAL | FAST | NO_AUTH | ALLOW_BUSY).docs(
+    row("reset", 1, Run::Reply(reset), USUAL | FAST | NO_AUTH | ALLOW_BUSY).docs(
         "connection",
         "6.2.0",
         "Returns the connection to its first state.",
         "O(1)",
     ),
-    row("select", 2, Run::Answer(select), LOADING | STALE | FAST)
+    row("select", 2, Run::Reply(select), LOADING | STALE | FAST)
         .docs("connection", "1.0.0", "Changes the keyspace.", "O(1)")
         .arguments(&[Argument::integer("index")]),
 ];
@@ -318,7 +318,7 @@ enum Verdict<'a> {
 }
 
 fn admit<'a>(user: &[u8], password: &[u8], facts: &Facts<'a>) -> Verdict<'a> {
-    if password.len() > MOST_PASSWORD {
+    if password.len() > MAX_PASSWORD {
         return Verdict::Wrong;
     }
     let account = facts.users.find(user).filter(|account| account.user.enabled());

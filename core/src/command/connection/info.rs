@@ -12,9 +12,9 @@ use crate::command::spec::flag::{LOADING, STALE};
 use crate::command::spec::{Argument, Spec};
 use crate::command::table;
 use crate::config;
+use crate::headroom::Resource;
 use crate::latency::{Histogram, Times};
 use crate::resp::{Args, Reply};
-use crate::room::Resource;
 
 /// Writes the fields of one section.
 type Write = fn(&Facts<'_>, &mut String) -> fmt::Result;
@@ -39,21 +39,21 @@ const SECTIONS: &[(&str, &str, bool, Write)] = &[
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
-    Spec::new("info", -1, Run::Answer(info), LOADING | STALE)
+    Spec::new("info", -1, Run::Reply(info), LOADING | STALE)
         .categories(DANGEROUS)
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"])
         .docs("server", "1.0.0", "Returns facts and statistics about the server.", "O(1)")
         .arguments(&[Argument::string("section").optional().multiple()]),
-    Spec::new("memory|doctor", 2, Run::Answer(memory_doctor), 0)
+    Spec::new("memory|doctor", 2, Run::Reply(memory_doctor), 0)
         .tips(&["nondeterministic_output"])
         .docs("server", "4.0.0", "Returns a sentence on the use of memory.", "O(1)"),
-    Spec::new("memory|purge", 2, Run::Answer(|_, _, reply| reply.ok()), 0).docs(
+    Spec::new("memory|purge", 2, Run::Reply(|_, _, reply| reply.ok()), 0).docs(
         "server",
         "4.0.0",
         "Does nothing: the allocator returns unused memory by itself.",
         "O(1)",
     ),
-    Spec::new("memory|stats", 2, Run::Answer(memory_stats), 0)
+    Spec::new("memory|stats", 2, Run::Reply(memory_stats), 0)
         .tips(&["nondeterministic_output"])
         .docs("server", "4.0.0", "Returns statistics about memory.", "O(1)"),
 ];
@@ -163,7 +163,7 @@ fn server(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
 fn clients(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     fields!(out,
         "connected_clients": facts.clients,
-        "maxclients": facts.most_clients,
+        "maxclients": facts.max_clients,
         "blocked_clients": facts.blocked_clients,
         "pubsub_clients": facts.subscribed_clients,
         "tracking_clients": facts.client_counts.tracking.clients,
@@ -190,17 +190,19 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
             "total_system_memory_human": Human(process.system_memory),
         )?;
     }
-    let limit = facts.room.map_or_else(|| facts.settings.number("maxmemory"), |room| room.memory);
+    let limit = facts
+        .headroom
+        .map_or_else(|| facts.settings.number("maxmemory"), |headroom| headroom.memory);
     fields!(out,
         "maxmemory": limit,
         "maxmemory_human": Human(limit),
         "maxmemory_policy": facts.settings.value("maxmemory-policy").unwrap_or_default(),
     )?;
-    let Some(room) = facts.room else { return Ok(()) };
+    let Some(headroom) = facts.headroom else { return Ok(()) };
     fields!(out,
-        "driftless_memory_counted": room.used.memory,
-        "driftless_data_bytes": room.used.data,
-        "driftless_data_limit": room.data_limit(),
+        "driftless_memory_counted": headroom.used.memory,
+        "driftless_data_bytes": headroom.used.data,
+        "driftless_data_limit": headroom.data_limit(),
         "driftless_full": facts.full.map_or("no", Resource::name),
     )
 }
@@ -299,7 +301,7 @@ fn cpu(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     )
 }
 
-/// The number of calls of each command, and the time until the answer. For a write that includes
+/// The number of calls of each command, and the time until the reply. For a write that includes
 /// the time until a majority has it on disk.
 fn commands(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     for spec in table::every() {
@@ -363,8 +365,8 @@ pub(super) struct Percentiles<'a>(pub(super) &'a Histogram);
 
 impl fmt::Display for Percentiles<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [half, most, nearly_all] = [500, 990, 999].map(|share| self.0.quantile_micros(share));
-        write!(formatter, "p50={half}.000,p99={most}.000,p99.9={nearly_all}.000")
+        let [half, max, nearly_all] = [500, 990, 999].map(|share| self.0.quantile_micros(share));
+        write!(formatter, "p50={half}.000,p99={max}.000,p99.9={nearly_all}.000")
     }
 }
 

@@ -21,7 +21,7 @@ const fn command(name: &'static str, arity: i8, run: Run) -> Spec {
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
-    command("command", -1, Run::Answer(|_, _, reply| every_row(reply)))
+    command("command", -1, Run::Reply(|_, _, reply| every_row(reply)))
         .categories(CONNECTION)
         .tips(&["nondeterministic_output_order"])
         .docs(
@@ -30,15 +30,15 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "Describes all commands.",
             "O(N) where N is the number of commands.",
         ),
-    command("command|count", 2, Run::Answer(|_, _, reply| reply.count(all().count() as u64)))
+    command("command|count", 2, Run::Reply(|_, _, reply| reply.count(all().count() as u64)))
         .categories(CONNECTION)
         .docs("server", "2.8.13", "Returns how many commands there are.", "O(1)"),
-    command("command|docs", -2, Run::Answer(docs))
+    command("command|docs", -2, Run::Reply(docs))
         .categories(CONNECTION)
         .tips(&["nondeterministic_output_order"])
         .docs("server", "7.0.0", "Documents commands.", "O(N) where N is the number of commands.")
         .arguments(&[Argument::string("command-name").optional().multiple()]),
-    command("command|getkeys", -3, Run::Answer(|args, _, reply| keys(false, args, reply)))
+    command("command|getkeys", -3, Run::Reply(|args, _, reply| keys(false, args, reply)))
         .categories(CONNECTION)
         .docs(
             "server",
@@ -47,7 +47,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "O(N) where N is the number of arguments.",
         )
         .arguments(&[Argument::string("command"), Argument::string("arg").optional().multiple()]),
-    command("command|getkeysandflags", -3, Run::Answer(|args, _, reply| keys(true, args, reply)))
+    command("command|getkeysandflags", -3, Run::Reply(|args, _, reply| keys(true, args, reply)))
         .categories(CONNECTION)
         .docs(
             "server",
@@ -57,12 +57,12 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[Argument::string("command"), Argument::string("arg").optional().multiple()]),
     help("command|help", "server", "5.0.0").categories(CONNECTION),
-    command("command|info", -2, Run::Answer(info))
+    command("command|info", -2, Run::Reply(info))
         .categories(CONNECTION)
         .tips(&["nondeterministic_output_order"])
         .docs("server", "2.8.13", "Describes commands.", "O(N) where N is the number of commands.")
         .arguments(&[Argument::string("command-name").optional().multiple()]),
-    command("command|list", -2, Run::Answer(list))
+    command("command|list", -2, Run::Reply(list))
         .categories(CONNECTION)
         .tips(&["nondeterministic_output_order"])
         .docs(

@@ -51,7 +51,7 @@ pub(crate) use hello::WRONG_LOGIN;
 pub use hello::{Login, is_password, selected};
 pub(crate) use info::shows_keyspace;
 pub(crate) use multi::TOO_LONG;
-pub use multi::{MOST_BYTES, Other, Transaction};
+pub use multi::{MAX_BYTES, Other, Transaction};
 pub(crate) use role::{Role, merge_roles};
 pub use sentinel::SentinelFacts;
 pub(crate) use sentinel::is_of_sentinel;
@@ -77,7 +77,7 @@ use crate::time::{Instant, Now, Span};
 /// The version of Redis that the commands follow.
 pub const VERSION: &str = "7.4.2";
 
-/// CLIENT REPLY decides which commands get an answer.
+/// CLIENT REPLY decides which commands get a reply.
 pub(crate) const CLIENT_REPLY: CommandId = CommandId::named("client|reply");
 
 /// The state of a client's connection.
@@ -153,7 +153,7 @@ pub struct Connection {
     replies: Replies,
 }
 
-/// The commands that get an answer: the mode of CLIENT REPLY.
+/// The commands that get a reply: the mode of CLIENT REPLY.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Replies {
     On,
@@ -167,9 +167,9 @@ enum Replies {
 pub enum Effect {
     /// None: the command is answered.
     None,
-    /// Close the connection once the answer has left.
+    /// Close the connection once the reply has left.
     Close,
-    /// There is no answer yet. Check a password, then run the command again.
+    /// There is no reply yet. Check a password, then run the command again.
     CheckLogin(Login),
     /// A login as this user has failed.
     LoginFailed(Vec<u8>),
@@ -178,11 +178,11 @@ pub enum Effect {
         /// The number of digits.
         digits: usize,
     },
-    /// The answer holds the refusals of this engine. Add those of the others.
+    /// The reply holds the refusals of this engine. Add those of the others.
     ShowRefusals,
     /// Clear [`Refusals`].
     ForgetRefusals,
-    /// Stop the node. There is no answer if that succeeds.
+    /// Stop the node. There is no reply if that succeeds.
     Shutdown {
         /// Do not transfer leaderships first.
         now: bool,
@@ -195,7 +195,7 @@ pub enum Effect {
     Unblock {
         /// The number of its connection.
         id: u64,
-        /// Whether it gets an error instead of the answer after a timeout.
+        /// Whether it gets an error instead of the reply after a timeout.
         error: bool,
     },
     /// Pause the commands of all clients.
@@ -217,13 +217,13 @@ pub enum Effect {
     ForgetSpikes(Vec<LatencyEvent>),
     /// Show the client all commands from now on.
     Monitor,
-    /// There is no answer yet. Turn tracking on with these options, then answer.
+    /// There is no reply yet. Turn tracking on with these options, then answer.
     Track(Box<TrackingOptions>),
-    /// There is no answer yet. Take this step of a backup, then answer.
+    /// There is no reply yet. Take this step of a backup, then answer.
     Backup(BackupCommand),
     /// Ask the driver for a backup.
     Save {
-        /// Whether the answer is missing, and follows once the backup has ended.
+        /// Whether the reply is missing, and follows once the backup has ended.
         waits: bool,
     },
 }
@@ -336,11 +336,11 @@ impl Connection {
     pub(crate) fn begin_unknown(&mut self, now: Now) -> bool {
         self.last_used = now.mono;
         self.end_caching();
-        let answers = self.replies == Replies::On;
+        let replies = self.replies == Replies::On;
         if self.replies == Replies::SkipNext {
             self.replies = Replies::On;
         }
-        answers
+        replies
     }
 
     /// Notes a command that may not run. Returns whether the client gets the error.
@@ -414,7 +414,7 @@ impl Connection {
     }
 }
 
-/// The client that has sent a command, and the facts that the answer may need.
+/// The client that has sent a command, and the facts that the reply may need.
 #[derive(Debug)]
 pub struct Caller<'c, 'f> {
     pub(super) spec: &'static Spec,
@@ -435,7 +435,7 @@ pub(crate) fn execute(
 ) -> Effect {
     let caller = &mut Caller { spec, connection, facts, now };
     match spec.run {
-        Run::Answer(run) => reply.bounded(|reply| run(args, caller, reply)),
+        Run::Reply(run) => reply.bounded(|reply| run(args, caller, reply)),
         Run::Session(run) => return run(args, caller, reply),
         Run::Container | Run::Engine | Run::Read(_) | Run::Write(_) => {
             reply.error_format(format_args!("ERR '{}' is not a command of its own", spec.name));
@@ -454,7 +454,7 @@ pub(super) const fn container(name: &'static str) -> Spec {
 
 /// The row of HELP in a container.
 pub(super) const fn help(name: &'static str, group: &'static str, since: &'static str) -> Spec {
-    Spec::new(name, 2, Run::Answer(subcommands_help), LOADING | STALE).docs(
+    Spec::new(name, 2, Run::Reply(subcommands_help), LOADING | STALE).docs(
         group,
         since,
         "Lists the subcommands.",

@@ -14,7 +14,7 @@ use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply};
 
 /// Commands of a transaction, at most.
-const MOST_COMMANDS: usize = 65_535;
+const MAX_COMMANDS: usize = 65_535;
 const TOO_MANY: &str = "ERR a transaction has at most 65535 commands";
 
 /// An index follows a transaction only after its commit.
@@ -22,7 +22,7 @@ const QUERY_BESIDE_WRITE: &str =
     "ERR A query of an index is not allowed in a transaction that writes";
 
 /// Bytes of a transaction, at most.
-pub const MOST_BYTES: usize = 64 << 20;
+pub const MAX_BYTES: usize = 64 << 20;
 /// The error for a transaction that is longer.
 pub(crate) const TOO_LONG: &str = "ERR a transaction has at most 64 MB";
 
@@ -119,10 +119,10 @@ impl Transaction {
         if self.failed {
             return Ok(());
         }
-        if self.commands() == MOST_COMMANDS {
+        if self.commands() == MAX_COMMANDS {
             return Err(TOO_MANY);
         }
-        if self.bytes() + args.bytes_len() > MOST_BYTES {
+        if self.bytes() + args.bytes_len() > MAX_BYTES {
             return Err(TOO_LONG);
         }
         let has_script = self.has_script || spec.runs_script();
@@ -259,9 +259,9 @@ const fn row(name: &'static str, run: Run, since: &'static str, summary: &'stati
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
-    row("discard", Run::Answer(discard), "2.0.0", "Discards the commands of a transaction."),
-    row("multi", Run::Answer(multi), "1.2.0", "Begins a transaction."),
-    row("unwatch", Run::Answer(unwatch), "2.2.0", "Forgets the watched keys."),
+    row("discard", Run::Reply(discard), "2.0.0", "Discards the commands of a transaction."),
+    row("multi", Run::Reply(multi), "1.2.0", "Begins a transaction."),
+    row("unwatch", Run::Reply(unwatch), "2.2.0", "Forgets the watched keys."),
 ];
 
 /// DISCARD.

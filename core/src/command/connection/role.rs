@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 
 use crate::command::connection::{Caller, ReplicaFacts};
-use crate::command::numbers::parse_integer;
+use crate::command::types::numbers::parse_integer;
 use crate::resp::{Args, Items, Reply, Value, put_decimal};
 
 /// What a node is to one client.
@@ -51,7 +51,7 @@ pub(super) fn role(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<
     }
 }
 
-/// Merges the answers of all engines to ROLE. Offsets are added, as in INFO. All else comes from
+/// Merges the replies of all engines to ROLE. Offsets are added, as in INFO. All else comes from
 /// the first engine, which has the client: the others may see another role for a moment.
 pub(crate) fn merge_roles(parts: &[Items<'_>], reply: &mut Reply<'_>) {
     let mut own = parts[0].clone();

@@ -1,7 +1,7 @@
 //! SENTINEL: each node answers like a Sentinel, so that such clients find a node that runs.
 //!
 //! To these clients, one node is the master, and all others are both its replicas and further
-//! Sentinels. The answers are advice: every node serves every command.
+//! Sentinels. The replies are advice: every node serves every command.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -96,33 +96,28 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for the commands of Sentinel clients.",
         "Depends on subcommand.",
     ),
-    row(
-        "sentinel|ckquorum",
-        3,
-        Run::Answer(check_quorum),
-        "Checks whether a failover can succeed.",
-    ),
+    row("sentinel|ckquorum", 3, Run::Reply(check_quorum), "Checks whether a failover can succeed."),
     row(
         "sentinel|get-master-addr-by-name",
         3,
-        Run::Answer(master_address),
+        Run::Reply(master_address),
         "Returns the address of the node that clients should use.",
     ),
     row(
         "sentinel|get-primary-addr-by-name",
         3,
-        Run::Answer(master_address),
+        Run::Reply(master_address),
         "Returns the same address, under the name that Valkey uses.",
     ),
     help("sentinel|help", "cluster", "6.2.0").categories(CONNECTION),
-    row("sentinel|master", 3, Run::Answer(master), "Describes the node that clients should use."),
-    row("sentinel|masters", 2, Run::Answer(masters), "Describes that node, in a list."),
-    row("sentinel|myid", 2, Run::Answer(my_id), "Returns the identifier of this node."),
-    row("sentinel|primaries", 2, Run::Answer(masters), "Describes the master, in a list."),
-    row("sentinel|primary", 3, Run::Answer(master), "Describes the master."),
-    row("sentinel|replicas", 3, Run::Answer(replicas), "Describes all nodes but the master."),
-    row("sentinel|sentinels", 3, Run::Answer(sentinels), "Describes all nodes but this one."),
-    row("sentinel|slaves", 3, Run::Answer(replicas), "Describes all nodes but the master.")
+    row("sentinel|master", 3, Run::Reply(master), "Describes the node that clients should use."),
+    row("sentinel|masters", 2, Run::Reply(masters), "Describes that node, in a list."),
+    row("sentinel|myid", 2, Run::Reply(my_id), "Returns the identifier of this node."),
+    row("sentinel|primaries", 2, Run::Reply(masters), "Describes the master, in a list."),
+    row("sentinel|primary", 3, Run::Reply(master), "Describes the master."),
+    row("sentinel|replicas", 3, Run::Reply(replicas), "Describes all nodes but the master."),
+    row("sentinel|sentinels", 3, Run::Reply(sentinels), "Describes all nodes but this one."),
+    row("sentinel|slaves", 3, Run::Reply(replicas), "Describes all nodes but the master.")
         .replaced("5.0.0", "`SENTINEL REPLICAS`"),
 ];
 

@@ -13,10 +13,10 @@ use crate::command::spec::flag::{
 use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply, put_decimal};
 
-const SAVED: Run = Run::Answer(|_, _, reply| reply.error(NOTHING_TO_SAVE));
-const NOT_REDIS: Run = Run::Answer(|_, _, reply| reply.error(NO_REPLICATION));
-const NO_PSYNC: Run = Run::Answer(|_, _, reply| reply.error(NO_STREAM));
-const NO_SLEEP: Run = Run::Answer(|_, _, reply| {
+const SAVED: Run = Run::Reply(|_, _, reply| reply.error(NOTHING_TO_SAVE));
+const NOT_REDIS: Run = Run::Reply(|_, _, reply| reply.error(NO_REPLICATION));
+const NO_PSYNC: Run = Run::Reply(|_, _, reply| reply.error(NO_STREAM));
+const NO_SLEEP: Run = Run::Reply(|_, _, reply| {
     reply.error("ERR DEBUG SLEEP would stop the whole node: not allowed");
 });
 
@@ -64,7 +64,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Not supported: the cluster has its own replication.",
         "",
     ),
-    Spec::new("replconf", -1, Run::Answer(replconf), OPERATOR | ALLOW_BUSY).docs(
+    Spec::new("replconf", -1, Run::Reply(replconf), OPERATOR | ALLOW_BUSY).docs(
         "server",
         "3.0.0",
         "Prepares a SYNC for `redis-cli --rdb`, or an import by `driftless follow`.",
@@ -73,7 +73,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("replicaof", 3, NOT_REDIS, ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING)
         .docs("server", "5.0.0", "Not supported: the cluster has its own replication.", "O(1)")
         .arguments(&[Argument::string("host"), Argument::integer("port")]),
-    Spec::new("role", 1, Run::Answer(role), NOSCRIPT | LOADING | STALE | FAST)
+    Spec::new("role", 1, Run::Reply(role), NOSCRIPT | LOADING | STALE | FAST)
         .categories(ADMINS | DANGEROUS)
         .docs("server", "2.8.12", "Returns the replication role of the server.", "O(1)"),
     Spec::new("shutdown", -1, Run::Session(shutdown), OPERATOR | NO_MULTI | ALLOW_BUSY)
@@ -98,7 +98,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Sends an RDB file to `redis-cli --rdb`. Replicas are not supported.",
         "",
     ),
-    Spec::new("time", 1, Run::Answer(time), LOADING | STALE | FAST)
+    Spec::new("time", 1, Run::Reply(time), LOADING | STALE | FAST)
         .tips(&["nondeterministic_output"])
         .docs("server", "2.6.0", "Returns the time: seconds and microseconds.", "O(1)"),
     Spec::new("wait", 3, Run::Engine, BLOCKING)

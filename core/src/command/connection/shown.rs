@@ -24,7 +24,7 @@ pub(crate) fn put_shortened(args: &Args<'_>, reply: &mut Reply<'_>) {
             None | Some((_, [])) => reply.bulk(word),
             Some((start, rest)) => {
                 let more = format!("... ({} more bytes)", rest.len());
-                reply.bulk_pieces(start.len() + more.len(), [start, more.as_bytes()].into_iter());
+                reply.bulk_chunks(start.len() + more.len(), [start, more.as_bytes()].into_iter());
             }
         }
     }
@@ -48,14 +48,14 @@ pub(crate) fn monitor_line_of(
     let seconds = now.0 / 1_000;
     let micros = now.0 % 1_000 * 1_000;
     let mut line = format!("+{seconds}.{micros:06} [{keyspace} {address}]").into_bytes();
-    let mut room = LINE_BYTES;
+    let mut headroom = LINE_BYTES;
     for (at, word) in words(args).enumerate() {
-        if room == 0 {
+        if headroom == 0 {
             line.extend(format!(" \"... ({} more arguments)\"", args.len() - at).bytes());
             break;
         }
-        let (start, rest) = word.split_at(word.len().min(room));
-        room -= start.len().max(1);
+        let (start, rest) = word.split_at(word.len().min(headroom));
+        headroom -= start.len().max(1);
         line.extend_from_slice(b" \"");
         for byte in start {
             put_escaped(*byte, &mut line);

@@ -44,8 +44,8 @@ impl SlowLog {
     }
 
     /// Keeps only the newest entries.
-    pub(crate) fn truncate(&mut self, most: usize) {
-        self.entries.truncate(most);
+    pub(crate) fn truncate(&mut self, max: usize) {
+        self.entries.truncate(max);
     }
 }
 
@@ -62,7 +62,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on the slow log.",
         "Depends on subcommand.",
     ),
-    Spec::new("slowlog|get", -2, Run::Answer(get), OPERATOR)
+    Spec::new("slowlog|get", -2, Run::Reply(get), OPERATOR)
         .tips(&["request_policy:all_nodes", "nondeterministic_output"])
         .docs(
             "server",
@@ -72,7 +72,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[Argument::integer("count").optional()]),
     help("slowlog|help", "server", "6.2.0"),
-    Spec::new("slowlog|len", 2, Run::Answer(len), OPERATOR)
+    Spec::new("slowlog|len", 2, Run::Reply(len), OPERATOR)
         .tips(&["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"])
         .docs("server", "2.2.12", "Returns the number of entries in the slow log.", "O(1)"),
     Spec::new("slowlog|reset", 2, Run::Session(reset), OPERATOR)

@@ -22,7 +22,7 @@ const GRAPH: (u64, usize) = (4, 80);
 /// Something that may take long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LatencyEvent {
-    /// A command that is not in the category `@fast`, until its answer.
+    /// A command that is not in the category `@fast`, until its reply.
     Command,
     /// Any other command.
     FastCommand,
@@ -119,15 +119,14 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on latency.",
         "Depends on subcommand.",
     ),
-    row("latency|doctor", 2, Run::Answer(doctor), "Explains the spikes of the node."),
-    row("latency|graph", 3, Run::Answer(graph), "Draws the spikes of an event.")
-        .arguments(&[EVENT]),
+    row("latency|doctor", 2, Run::Reply(doctor), "Explains the spikes of the node."),
+    row("latency|graph", 3, Run::Reply(graph), "Draws the spikes of an event.").arguments(&[EVENT]),
     help("latency|help", "server", "2.8.13"),
-    row("latency|histogram", -2, Run::Answer(histogram), "Returns the durations of commands.")
+    row("latency|histogram", -2, Run::Reply(histogram), "Returns the durations of commands.")
         .arguments(&[Argument::string("command").optional().multiple()]),
-    row("latency|history", 3, Run::Answer(history), "Returns the spikes of an event.")
+    row("latency|history", 3, Run::Reply(history), "Returns the spikes of an event.")
         .arguments(&[EVENT]),
-    row("latency|latest", 2, Run::Answer(latest), "Returns the latest spike of each event."),
+    row("latency|latest", 2, Run::Reply(latest), "Returns the latest spike of each event."),
     row("latency|reset", -2, Run::Session(reset), "Forgets the spikes of some or all events.")
         .arguments(&[EVENT.optional().multiple()]),
 ];

@@ -1,4 +1,4 @@
-//! The answers to commands on the connection.
+//! The replies to commands on the connection.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -40,7 +40,7 @@ impl Client {
         }
     }
 
-    /// Sends a line of words and returns the bytes of the answer.
+    /// Sends a line of words and returns the bytes of the reply.
     fn say(&mut self, line: &str) -> Vec<u8> {
         let parts: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut buffer = ArgsBuffer::default();
@@ -87,10 +87,10 @@ impl Client {
 
     /// The text that INFO, CLIENT INFO and the like return.
     fn read(&mut self, line: &str) -> String {
-        let answer = self.say(line);
-        match decode(&answer) {
+        let reply = self.say(line);
+        match decode(&reply) {
             Ok(Some((Value::Bulk(text) | Value::Verbatim(_, text), used))) => {
-                assert_eq!(used, answer.len());
+                assert_eq!(used, reply.len());
                 String::from_utf8(text.to_vec()).expect("text")
             }
             other => panic!("{line}: {other:?}"),
@@ -98,7 +98,7 @@ impl Client {
     }
 }
 
-/// A list of commands and their answers.
+/// A list of commands and their replies.
 fn check(password: Option<&'static [u8]>, lines: &[(&str, &str)]) {
     let mut client = Client::new(password);
     for (line, wanted) in lines {
@@ -414,7 +414,7 @@ fn info_has_the_fields_that_software_reads() {
     assert_eq!(client.read("INFO nothing"), "");
 }
 
-/// Counts the values of an answer, down to the innermost.
+/// Counts the values of a reply, down to the innermost.
 fn count(items: Items<'_>) -> usize {
     items
         .map(|value| match value {
@@ -425,16 +425,16 @@ fn count(items: Items<'_>) -> usize {
 }
 
 #[test]
-fn the_answers_about_the_command_table_decode() {
+fn the_replies_about_the_command_table_decode() {
     for version in ["HELLO 2", "HELLO 3"] {
         let mut client = Client::new(None);
         client.say(version);
         for line in
             ["COMMAND", "COMMAND INFO", "COMMAND DOCS", "COMMAND LIST", "COMMAND INFO get foo"]
         {
-            let answer = client.say(line);
-            let Ok(Some((value, used))) = decode(&answer) else { panic!("{line} does not decode") };
-            assert_eq!(used, answer.len(), "{line}: counts are right");
+            let reply = client.say(line);
+            let Ok(Some((value, used))) = decode(&reply) else { panic!("{line} does not decode") };
+            assert_eq!(used, reply.len(), "{line}: counts are right");
             let (Value::Array(items) | Value::Map(items)) = value else { panic!("{line}") };
             assert!(count(items) > 10, "{line}");
         }

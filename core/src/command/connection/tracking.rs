@@ -7,7 +7,7 @@ use crate::command::connection::{Caller, Effect, integer};
 use crate::resp::{Args, Reply};
 
 /// The prefixes of one client, and the bytes of each. Every change is compared with all of them.
-const MOST_PREFIXES: usize = 256;
+const MAX_PREFIXES: usize = 256;
 const PREFIX_BYTES: usize = 1 << 10;
 
 const SYNTAX: &str = "ERR syntax error";
@@ -72,7 +72,7 @@ impl TrackingOptions {
                 b"noloop" => options.no_loop = true,
                 b"prefix" => match words.next().ok_or(SYNTAX)? {
                     prefix if prefix.len() > PREFIX_BYTES => return Err(TOO_MANY),
-                    _ if options.prefixes.len() == MOST_PREFIXES => return Err(TOO_MANY),
+                    _ if options.prefixes.len() == MAX_PREFIXES => return Err(TOO_MANY),
                     prefix => options.prefixes.push(prefix.to_vec()),
                 },
                 b"redirect" => {
@@ -123,7 +123,7 @@ impl TrackingOptions {
         self.prefixes.extend_from_slice(existing);
         self.prefixes.sort_unstable();
         self.prefixes.dedup();
-        if self.prefixes.len() > MOST_PREFIXES { Err(TOO_MANY.into()) } else { Ok(()) }
+        if self.prefixes.len() > MAX_PREFIXES { Err(TOO_MANY.into()) } else { Ok(()) }
     }
 }
 

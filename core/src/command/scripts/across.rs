@@ -23,14 +23,14 @@ use crate::time::Instant;
 /// The steps that a millisecond counts while a script waits for its calls. All other transactions
 /// wait too, so the default limit ends that after half a minute. A lower limit allows as long.
 const STEPS_A_MILLISECOND: u64 = 8_000;
-const LEAST_WAIT_MS: u64 = 30_000;
+const MIN_WAIT_MS: u64 = 30_000;
 
 /// Why a script does not go on.
 #[derive(Debug)]
 pub(in crate::command) enum Yield {
     /// It has used up the steps of this turn.
     Paused,
-    /// It waits for [`ScriptAcross::answer`].
+    /// It waits for [`ScriptAcross::reply`].
     Calls(Command),
     /// It has returned or failed by itself, with this reply. Its writes stay.
     Ended(Vec<u8>),
@@ -119,9 +119,9 @@ impl ScriptAcross {
         self.script.report_calls(interpreter);
     }
 
-    pub(in crate::command) fn answer(&mut self, result: Vec<u8>, now: Instant) {
+    pub(in crate::command) fn reply(&mut self, result: Vec<u8>, now: Instant) {
         let micros = now.since(core::mem::replace(&mut self.charged_at, now)).0 / 1_000;
-        self.script.charge(|most| micros * STEPS_A_MILLISECOND.min(most / LEAST_WAIT_MS) / 1_000);
+        self.script.charge(|max| micros * STEPS_A_MILLISECOND.min(max / MIN_WAIT_MS) / 1_000);
         self.exchange.result = Some(result);
     }
 

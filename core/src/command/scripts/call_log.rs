@@ -16,9 +16,9 @@ use crate::store::Store;
 use crate::time::WallTime;
 
 /// A loop can make millions of calls. Further lines, accesses and different denials are dropped.
-const MOST_LINE_BYTES: usize = 1 << 20;
-const MOST_ACCESSES: usize = 64 << 10;
-const MOST_DENIALS: usize = 128;
+const MAX_LINE_BYTES: usize = 1 << 20;
+const MAX_ACCESSES: usize = 64 << 10;
+const MAX_DENIALS: usize = 128;
 
 /// The calls of one script, or of all that have ended in a turn.
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl CallLog {
 
     /// It runs on the keys of a store.
     pub(super) fn access(&mut self, call: &Queued<'_>, store: &Store) {
-        if let Some(secret) = self.access_secret.filter(|_| self.accesses.len() < MOST_ACCESSES) {
+        if let Some(secret) = self.access_secret.filter(|_| self.accesses.len() < MAX_ACCESSES) {
             accessed_by(call, store, &mut |key| self.accesses.push(access_hash(key, secret)));
         }
     }
@@ -109,7 +109,7 @@ impl CallLog {
     }
 
     fn add_lines(&mut self, lines: impl FnOnce() -> Vec<u8>) {
-        if self.lines.len() < MOST_LINE_BYTES {
+        if self.lines.len() < MAX_LINE_BYTES {
             self.lines.extend(lines());
         }
     }
@@ -126,7 +126,7 @@ impl CallLog {
     fn add_denial(&mut self, new: Denial, times: u64) {
         if let Some((_, sum)) = self.denials.iter_mut().find(|(known, _)| *known == new) {
             *sum += times;
-        } else if self.denials.len() < MOST_DENIALS {
+        } else if self.denials.len() < MAX_DENIALS {
             self.denials.push((new, times));
         }
     }

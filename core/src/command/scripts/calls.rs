@@ -32,16 +32,16 @@ use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::publish::{Publication, publish};
 use crate::command::scripts::redis_table::raise;
 use crate::command::scripts::report::{Reported, ScriptReport};
-use crate::command::scripts::script::MOST_MEMORY;
+use crate::command::scripts::script::MAX_MEMORY;
 use crate::command::scripts::shebang::Flags;
 use crate::command::scripts::twin::Originals;
 use crate::command::scripts::values::{Allowance, TooLarge, VALUE_BYTES, to_lua};
 use crate::command::sort::strays;
-use crate::command::sorted_sets::ScoreText;
 use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::{Queued, may_join};
+use crate::command::types::sorted_sets::ScoreText;
 use crate::command::{exceeds_level, keyspaces_of, refuses_locked};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
@@ -54,7 +54,7 @@ const REUSED_BYTES: usize = 64 << 10;
 /// Steps that a call counts by itself, and for each item that it visits or key that it saves.
 const CALL_STEPS: u64 = 100;
 pub(super) const ITEM_STEPS: u64 = 20;
-/// Bytes of its arguments and its answer that count as a step.
+/// Bytes of its arguments and its reply that count as a step.
 const STEP_BYTES: usize = 8;
 /// Most commands and answers fit into buffers of this size.
 const USUAL_BYTES: usize = 256;
@@ -70,7 +70,7 @@ const EVENTUAL: &str = "ERR a script cannot use an eventual keyspace";
 const CROSS_SLOT: &str = "CROSSSLOT The script uses keys of another partition: give all its keys \
                           one {hash tag}, or use a keyspace of --whole-keyspaces, such as SELECT 1";
 
-/// Their answers differ from replica to replica.
+/// Their replies differ from replica to replica.
 const OF_ONE_REPLICA: [&str; 2] = ["object|freq", "object|idletime"];
 
 /// The keys that a script works on.
@@ -126,7 +126,7 @@ impl From<Stop<'_>> for Halt {
         match stop {
             Stop::Long => Self::Awaits,
             Stop::Overdue => Self::Overdue,
-            Stop::OverBudget(most) => Self::Budget(most),
+            Stop::OverBudget(max) => Self::Budget(max),
             Stop::Error(OOM) => Self::Quota,
             _ => unreachable!("the script gets other errors as replies"),
         }
@@ -139,7 +139,7 @@ impl From<Retry> for Halt {
     }
 }
 
-/// Why a call has no answer of its command.
+/// Why a call has no reply of its command.
 enum Failed {
     Refused(&'static str),
     Halted(Halt),
@@ -168,11 +168,11 @@ pub(super) struct Caller {
     pub(super) proto: Proto,
     may_write: bool,
     /// Whether growing writes are refused. After its first write, a script may go on.
-    lacks_room: bool,
+    lacks_headroom: bool,
     /// The first key that it has declared or used, if there are several partitions.
     first_key: Option<Vec<u8>>,
     /// Changes with each call.
-    chance: u64,
+    seed: u64,
     pub(super) clock: Clock,
     pub(super) log: CallLog,
     pub(super) detour: Detour,
@@ -182,11 +182,11 @@ pub(super) struct Caller {
     /// The keys that the present call has added to the journal.
     saved: usize,
     /// The bound of the reply to one call.
-    most_answered: usize,
-    /// Reused memory for a command, and for its answer.
+    max_replied: usize,
+    /// Reused memory for a command, and for its reply.
     places: ArgsBuffer,
     words: Vec<u8>,
-    answer: Vec<u8>,
+    reply: Vec<u8>,
 }
 
 impl Caller {
@@ -196,7 +196,7 @@ impl Caller {
         user: Option<Arc<User>>,
         keyspace: Keyspace,
         (flags, only_reads): (Option<Flags>, bool),
-        (chance, clock): (u64, Clock),
+        (seed, clock): (u64, Clock),
     ) -> Self {
         Self {
             envelope: envelope.without_strings(),
@@ -204,19 +204,19 @@ impl Caller {
             keyspace,
             proto: Proto::Resp2,
             may_write: !only_reads && !flags.is_some_and(Flags::forbid_writes),
-            lacks_room: envelope.is_full && flags.is_none(),
+            lacks_headroom: envelope.is_full && flags.is_none(),
             first_key: None,
-            chance,
+            seed,
             clock,
             log: CallLog::default(),
             detour: Detour::default(),
             reads: KeySet::new(),
             read_bytes: 0,
             saved: 0,
-            most_answered: MOST_MEMORY,
+            max_replied: MAX_MEMORY,
             places: ArgsBuffer::with_capacity(USUAL_WORDS),
             words: Vec::with_capacity(USUAL_BYTES),
-            answer: Vec::with_capacity(USUAL_BYTES),
+            reply: Vec::with_capacity(USUAL_BYTES),
         }
     }
 
@@ -228,9 +228,9 @@ impl Caller {
     }
 
     /// Builds no reply that the heap of the script could not take.
-    pub(super) fn fit_heap(&mut self, most_heap: usize) {
+    pub(super) fn fit_heap(&mut self, max_heap: usize) {
         if self.envelope.level >= Level::RELEASE_0_6 {
-            self.most_answered = most_heap;
+            self.max_replied = max_heap;
         }
     }
 
@@ -251,10 +251,10 @@ impl Caller {
                 self.read_bytes += key.name.len() + 4 * VALUE_BYTES;
             }
         }
-        if self.read_bytes > self.most_answered { Err(Halt::Memory) } else { Ok(()) }
+        if self.read_bytes > self.max_replied { Err(Halt::Memory) } else { Ok(()) }
     }
 
-    pub(super) fn most_steps(&self) -> u64 {
+    pub(super) fn max_steps(&self) -> u64 {
         self.envelope.steps
     }
 
@@ -267,9 +267,9 @@ impl Caller {
     ) -> Result<(), Halt> {
         let mut places = core::mem::take(&mut self.places);
         let mut words = core::mem::take(&mut self.words);
-        let mut answer = core::mem::take(&mut self.answer);
-        answer.clear();
-        let reply = &mut Reply::new(&mut answer, self.proto).within(self.most_answered);
+        let mut response = core::mem::take(&mut self.reply);
+        response.clear();
+        let reply = &mut Reply::new(&mut response, self.proto).within(self.max_replied);
         let done = compose(run, &mut places, &mut words)
             .and_then(|()| self.carry_out(&places.args(&words), access, reply));
         let items = match done {
@@ -280,17 +280,17 @@ impl Caller {
                 0
             }
         };
-        // An answer that has outgrown its bound was built up to there.
-        let built = if reply.is_spent() { self.most_answered } else { answer.len() };
+        // A reply that has outgrown its bound was built up to there.
+        let built = if reply.is_spent() { self.max_replied } else { response.len() };
         let bytes = words.len() + built + run.arguments().len() * VALUE_BYTES;
         run.charge(CALL_STEPS + items.saturating_mul(ITEM_STEPS) + (bytes / STEP_BYTES) as u64);
-        self.log.end(&answer);
-        let (value, _) = resp::decode(&answer).ok().flatten().expect("a command has one answer");
+        self.log.end(&response);
+        let (value, _) = resp::decode(&response).ok().flatten().expect("a command has one answer");
         match value {
             resp::Value::Error(text) if !protected => raise(run, text),
             value => {
-                let value = to_lua(run, value, self.proto, &mut Allowance(MOST_MEMORY))?;
-                run.answer(&[value]);
+                let value = to_lua(run, value, self.proto, &mut Allowance(MAX_MEMORY))?;
+                run.reply(&[value]);
             }
         }
         self.places = places;
@@ -298,7 +298,7 @@ impl Caller {
         let reused =
             |bytes: Vec<u8>| if bytes.capacity() > REUSED_BYTES { Vec::new() } else { bytes };
         self.words = reused(words);
-        self.answer = reused(answer);
+        self.reply = reused(response);
         Ok(())
     }
 
@@ -319,7 +319,7 @@ impl Caller {
         });
         run.charge(CALL_STEPS + (words.len() / STEP_BYTES) as u64);
         match allowed {
-            Ok(allowed) => run.answer(&[Value::from(allowed)]),
+            Ok(allowed) => run.reply(&[Value::from(allowed)]),
             Err(Failed::Refused(text)) => raise(run, text.as_bytes()),
             Err(Failed::Halted(halt)) => return Err(halt),
         }
@@ -399,13 +399,13 @@ impl Caller {
             if let Access::Write { store, originals: Some(originals), .. } = access {
                 originals.add(call, store);
             }
-            self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
+            self.seed = xxhash_rust::xxh3::xxh3_64(&self.seed.to_le_bytes());
         }
         match spec.run {
             run::Run::Read(_) => Ok(self.read(spec, args, access, reply)?),
-            _ if self.lacks_room && spec.has(DENYOOM) => Err(OOM.into()),
+            _ if self.lacks_headroom && spec.has(DENYOOM) => Err(OOM.into()),
             _ => {
-                self.lacks_room = false;
+                self.lacks_headroom = false;
                 Ok(self.write(spec, args, access, reply)?)
             }
         }
@@ -427,10 +427,10 @@ impl Caller {
         if keyspaces_of(spec, args, keyspace).any(|keyspace| eventual.has(keyspace)) {
             return Err(EVENTUAL.into());
         }
-        if self.lacks_room && spec.has(DENYOOM) {
+        if self.lacks_headroom && spec.has(DENYOOM) {
             return Err(OOM.into());
         }
-        self.lacks_room &= !spec.replicates();
+        self.lacks_headroom &= !spec.replicates();
         Ok(exchange.call(&Queued { spec, keyspace, args: *args }, reply)?)
     }
 
@@ -543,11 +543,11 @@ impl Caller {
             Access::Read { reading, .. } => reading,
             Access::Across { .. } => unreachable!("the participants read"),
             Access::Write { applying: Applying { now, .. }, .. } => {
-                Reading { log: now, clock: now, chance: 0, found: &unused, steps: 0 }
+                Reading { log: now, clock: now, seed: 0, found: &unused, steps: 0 }
             }
         };
         let command = &Queued { spec, keyspace: self.keyspace, args: *args };
-        Ok(self.detour.read(command, store, Reading { chance: self.chance, ..reading }, reply)?)
+        Ok(self.detour.read(command, store, Reading { seed: self.seed, ..reading }, reply)?)
     }
 
     fn write(
@@ -639,7 +639,7 @@ fn compose(run: &Run, places: &mut ArgsBuffer, words: &mut Vec<u8>) -> Result<()
             (_, Some(number)) => words.extend_from_slice(ScoreText::of(number).as_str().as_bytes()),
             (None, None) => return Err(NO_STRING.into()),
         }
-        if words.len() > MOST_MEMORY {
+        if words.len() > MAX_MEMORY {
             return Err(Halt::Memory.into());
         }
         places.push(start, words.len());

@@ -3,8 +3,8 @@
 use alloc::format;
 
 use crate::command::connection::VERSION;
-use crate::command::numbers::integer;
 use crate::command::spec::Spec;
+use crate::command::types::numbers::integer;
 use crate::resp::{Args, Reply};
 
 /// WAIT and WAITAOF cannot wait in a script, so they vouch for no copy.

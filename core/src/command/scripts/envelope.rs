@@ -1,7 +1,7 @@
 //! The last argument of each command that runs a script. The engine of the client adds it.
 //!
-//! A run depends on its limit, the rights of its caller, the bounds of its partition and the room
-//! of nodes. Replicas may know different things about these, so the command carries them.
+//! A run depends on its limit, the rights of its caller, the bounds of its partition and the
+//! headroom of nodes. Replicas may know different things about these, so the command carries them.
 //!
 //! | bytes | content |
 //! |---|---|
@@ -154,9 +154,9 @@ impl Retry {
         });
     }
 
-    /// Reads an answer, if it is of this kind.
-    pub(crate) fn of(answer: &[u8]) -> Option<Self> {
-        let number = answer.strip_prefix(b">1\r\n:")?.trim_ascii_end();
+    /// Reads a reply, if it is of this kind.
+    pub(crate) fn of(reply: &[u8]) -> Option<Self> {
+        let number = reply.strip_prefix(b">1\r\n:")?.trim_ascii_end();
         Some(match core::str::from_utf8(number).ok()?.parse::<i64>().ok()? {
             id @ 1.. => Self::At(PartitionId(id.try_into().ok()?)),
             0 => Self::AsWrite,

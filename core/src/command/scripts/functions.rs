@@ -10,10 +10,10 @@ use crate::command::edition::Edition;
 use crate::command::glob;
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
-use crate::command::scripts::registration::{MOST_STEPS, Registration, functions_of};
+use crate::command::scripts::registration::{MAX_STEPS, Registration, functions_of};
 use crate::command::scripts::shebang::{self, Complaint, Flags};
 use crate::command::scripts::texts::{
-    ANY, EVERY, FULL, KEY_BYTES, MOST_BYTES, MOST_TEXT, Sha, Shelf, TOO_LONG, WHEN, is_flush, kill,
+    ANY, EVERY, FULL, KEY_BYTES, MAX_BYTES, MAX_TEXT, Sha, Shelf, TOO_LONG, WHEN, is_flush, kill,
     make_room,
 };
 use crate::command::scripts::{STEPS_AN_ITEM, row};
@@ -185,7 +185,7 @@ impl<'a> Change<'a> {
         if let Some(option) = options.find(|option| !option.eq_ignore_ascii_case(b"replace")) {
             return Err(Stop::ErrorAt("ERR Unknown option given: ", option));
         }
-        if code.len() > MOST_TEXT {
+        if code.len() > MAX_TEXT {
             return Err(TOO_LONG.into());
         }
         Ok(Self(Subject::Load(code, if args.len() > 3 { Policy::Replace } else { Policy::Append })))
@@ -199,7 +199,7 @@ impl<'a> Change<'a> {
             Some(b"flush") => Policy::Flush,
             Some(_) => return Err(WRONG_POLICY.into()),
         };
-        let codes = rdb::libraries(args.at(2), MOST_BYTES);
+        let codes = rdb::libraries(args.at(2), MAX_BYTES);
         let codes = codes.map_err(|_| "ERR DUMP payload version or checksum are wrong")?;
         Ok(Self(Subject::Restore(codes, policy)))
     }
@@ -233,7 +233,7 @@ impl<'a> Change<'a> {
         }
     }
 
-    pub(super) fn answer(&self, outcome: Result<(), Complaint>, reply: &mut Reply<'_>) {
+    pub(super) fn reply(&self, outcome: Result<(), Complaint>, reply: &mut Reply<'_>) {
         let name = outcome.and_then(|()| match self.0 {
             Subject::Load(code, _) => shebang::of_library(code, Edition::Current).map(Some),
             Subject::Delete(_) | Subject::Restore(..) => Ok(None),
@@ -246,7 +246,7 @@ impl<'a> Change<'a> {
     }
 
     fn run(&self, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-        self.answer(self.make(&mut apply.keys()?), reply);
+        self.reply(self.make(&mut apply.keys()?), reply);
         Ok(())
     }
 }
@@ -258,12 +258,12 @@ fn add(
     quote: &[u8],
     keys: &mut Keys<'_>,
 ) -> Result<(), Complaint> {
-    if codes.iter().map(|code| code.len() + 2 * KEY_BYTES).sum::<usize>() > MOST_BYTES {
+    if codes.iter().map(|code| code.len() + 2 * KEY_BYTES).sum::<usize>() > MAX_BYTES {
         return Err(FULL.into());
     }
     let mut libraries = Vec::new();
     let mut functions = Vec::new();
-    let mut left = MOST_STEPS;
+    let mut left = MAX_STEPS;
     for code in codes {
         let (library, _) = shebang::of_library(code, keys.spec.edition)?;
         let sha = Sha::of(code);
@@ -365,7 +365,7 @@ fn list<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
         own.for_each(|function| function.put(reply));
         if let Some(code) = Shelf::Library.get(name, view.store).filter(|_| with_code) {
             reply.bulk(b"library_code");
-            reply.bulk_pieces(code.len(), code.pieces());
+            reply.bulk_chunks(code.len(), code.chunks());
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 //! scripts of other partitions wait. That changes when they run, never their results. Only a script
 //! with a [permit](crate::peers::LargeCall) goes on, because the paused one may wait for that.
 
-use crate::command::scripts::script::MOST_MEMORY;
+use crate::command::scripts::script::MAX_MEMORY;
 use crate::ids::PartitionId;
 use crate::time::{Instant, Span};
 
@@ -12,11 +12,11 @@ use crate::time::{Instant, Span};
 const GONE_AFTER: Span = Span::millis(1_000);
 
 /// A script may have this heap on any node.
-const LEAST_HEAP: usize = 32 << 20;
+const MIN_HEAP: usize = 32 << 20;
 
 /// The largest heap of a script on a node with this result limit.
 pub(super) fn heap_limit(result_bytes: usize) -> usize {
-    result_bytes.saturating_mul(2).clamp(LEAST_HEAP, MOST_MEMORY)
+    result_bytes.saturating_mul(2).clamp(MIN_HEAP, MAX_MEMORY)
 }
 
 /// The last script with a large heap.

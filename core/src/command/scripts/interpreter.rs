@@ -16,15 +16,15 @@ use crate::command::scripts::heaps::Heaps;
 use crate::command::scripts::redis_table::Globals;
 use crate::command::scripts::registration::Loaded;
 use crate::command::scripts::shebang::{self, Complaint, Flags};
-use crate::command::scripts::texts::{MOST_TEXT, Sha, TOO_LONG};
+use crate::command::scripts::texts::{MAX_TEXT, Sha, TOO_LONG};
 use crate::store::Text;
 
 /// Bytes of the cached texts and programs. Beyond, the cache begins anew.
-const MOST_CACHED: u64 = 32 << 20;
+const MAX_CACHED: u64 = 32 << 20;
 /// The same for a replay, in which each partition has its own cache.
 const CACHED_IN_REPLAY: u64 = 2 << 20;
 /// Users whose rights are cached.
-const MOST_USERS: usize = 64;
+const MAX_USERS: usize = 64;
 
 /// What a text is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +62,7 @@ pub(crate) struct Interpreter {
 impl Interpreter {
     /// The caches of an engine with this share of memory.
     pub(crate) fn within(share: usize) -> Self {
-        Self { share: Some(MOST_CACHED.min(share as u64)), ..Self::default() }
+        Self { share: Some(MAX_CACHED.min(share as u64)), ..Self::default() }
     }
 
     /// Bytes of the cached texts and programs.
@@ -133,7 +133,7 @@ impl Interpreter {
             return None;
         }
         if !self.users.contains_key(rules) {
-            if self.users.len() == MOST_USERS {
+            if self.users.len() == MAX_USERS {
                 self.users.clear();
             }
             let user = User::parse(rules).unwrap_or_else(|_| User::nobody());
@@ -145,7 +145,7 @@ impl Interpreter {
 
 /// Reads the shebang of a text, and compiles the rest.
 pub(super) fn compile(source: Source, text: &[u8]) -> Result<Compiled, Complaint> {
-    if text.len() > MOST_TEXT {
+    if text.len() > MAX_TEXT {
         return Err(TOO_LONG.into());
     }
     let ((flags, lua), chunk, context) = match source {

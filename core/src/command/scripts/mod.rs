@@ -48,7 +48,7 @@ pub(crate) use repeats::{FUNCTION_VIA, via_node};
 pub(crate) use report::{Reported, ScriptReport};
 pub(crate) use script::KILLED;
 pub(super) use texts::clear_scripts;
-pub(crate) use texts::{MOST_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};
+pub(crate) use texts::{MAX_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};
 pub(crate) use twin::Originals;
 pub(super) use twin::Rerun;
 pub(crate) use write::{Effects, ScriptWrite};
@@ -139,7 +139,7 @@ impl Spec {
         let of_text = |text: &[u8]| shebang::of_script(text).ok()?.0;
         let flags = || match self.name {
             "eval" => of_text(args.at(1)),
-            "evalsha" => of_text(texts::text_of(Sha::parse(args.at(1))?, store?)?.pieces().next()?),
+            "evalsha" => of_text(texts::text_of(Sha::parse(args.at(1))?, store?)?.chunks().next()?),
             "fcall" => Some(functions::Described::find(args.at(1), store?)?.flags),
             _ => None,
         };

@@ -25,7 +25,7 @@ pub(crate) struct ScriptRead {
     /// See [`Reading`].
     log: WallTime,
     clock: WallTime,
-    chance: u64,
+    seed: u64,
     /// The earliest time that it may get from TIME.
     earliest: Micros,
     /// The keys that it has looked up.
@@ -33,8 +33,8 @@ pub(crate) struct ScriptRead {
 }
 
 impl ScriptRead {
-    pub(crate) fn new(Reading { log, clock, chance, .. }: Reading<'_>, earliest: Micros) -> Self {
-        Self { script: None, log, clock, chance, earliest, found: Cell::default() }
+    pub(crate) fn new(Reading { log, clock, seed, .. }: Reading<'_>, earliest: Micros) -> Self {
+        Self { script: None, log, clock, seed, earliest, found: Cell::default() }
     }
 
     /// Bytes of its Lua heap.
@@ -56,12 +56,12 @@ impl ScriptRead {
         interpreter: &mut Interpreter,
         reply: &mut Bounded<'_>,
     ) -> Outcome {
-        let Self { log, clock, chance, earliest, .. } = *self;
+        let Self { log, clock, seed, earliest, .. } = *self;
         let script = match &mut self.script {
             Some(script) => script,
             none => match Script::begin(
                 command,
-                (chance, Clock::new(earliest)),
+                (seed, Clock::new(earliest)),
                 // The room for its reply may be smaller now, but that is no reason to fail.
                 limits.result_bytes,
                 store,
@@ -74,7 +74,7 @@ impl ScriptRead {
                 }
             },
         };
-        let reading = Reading { log, clock, chance, found: &self.found, steps: 0 };
+        let reading = Reading { log, clock, seed, found: &self.found, steps: 0 };
         let access = &mut Access::Read { store, reading };
         let steps = &mut steps_of_turn(limits.write_steps);
         script.detour().begin_turn(limits.steps, limits.write_steps);
@@ -87,7 +87,7 @@ impl ScriptRead {
                 Outcome::Done
             }
             // It runs again once its reply has room, and makes its calls again.
-            _ if reply.is_full() && reply.most() < limits.result_bytes => Outcome::Done,
+            _ if reply.is_full() && reply.max() < limits.result_bytes => Outcome::Done,
             Progress::Ended | Progress::Aborted => {
                 script.report_calls(interpreter);
                 script.report(&mut report, &mut Vec::new());

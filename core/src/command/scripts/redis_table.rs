@@ -89,7 +89,7 @@ impl Function {
     }
 
     /// Answers a call that needs no keys. `proto` is the version that the script speaks.
-    pub(super) fn answer(self, run: &mut Run, proto: &mut Proto) {
+    pub(super) fn reply(self, run: &mut Run, proto: &mut Proto) {
         let result = match self {
             Self::Log => log(run),
             Self::SetProtocol => protocol(run).map(|wanted| *proto = wanted).map(|()| None),
@@ -108,7 +108,7 @@ impl Function {
             }
         };
         match result {
-            Ok(result) => run.answer(result.as_slice()),
+            Ok(result) => run.reply(result.as_slice()),
             Err(text) => raise(run, text.as_bytes()),
         }
     }
@@ -120,7 +120,7 @@ pub(super) fn raise(run: &mut Run, text: &[u8]) {
     run.raise(error);
 }
 
-type Answer = Result<Option<Value>, &'static str>;
+type Returned = Result<Option<Value>, &'static str>;
 
 /// The first argument as an integer, as C reads it.
 fn first_integer(run: &Run) -> Option<i64> {
@@ -130,7 +130,7 @@ fn first_integer(run: &Run) -> Option<i64> {
 }
 
 /// `redis.log(level, message, ...)` only checks its arguments: each replica would write the line.
-fn log(run: &Run) -> Answer {
+fn log(run: &Run) -> Returned {
     match first_integer(run) {
         _ if run.arguments().len() < 2 => Err("ERR redis.log() requires two arguments or more."),
         None => Err("ERR First argument must be a number (log level)."),
@@ -150,7 +150,7 @@ fn protocol(run: &Run) -> Result<Proto, &'static str> {
 }
 
 /// `redis.set_repl(flags)` only checks its argument: all replicas must have the same keys.
-fn replication(run: &Run) -> Answer {
+fn replication(run: &Run) -> Returned {
     match first_integer(run).unwrap_or(0) {
         _ if run.arguments().len() != 1 => Err("ERR redis.set_repl() requires one argument."),
         0..=3 => Ok(None),
@@ -161,7 +161,7 @@ fn replication(run: &Run) -> Answer {
 }
 
 /// `redis.sha1hex(text)`.
-fn sha(run: &mut Run) -> Answer {
+fn sha(run: &mut Run) -> Returned {
     let &[value] = run.arguments() else { return Err("ERR wrong number of arguments") };
     let text = run.text(value).unwrap_or_default();
     let sha = Sha::of(&text);

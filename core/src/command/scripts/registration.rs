@@ -11,16 +11,16 @@ use driftless_lua::{Inputs, Limits, Program, Run, Stop, Table, Value};
 
 use crate::command::scripts::interpreter::{Source, compile};
 use crate::command::scripts::redis_table::{Function, Globals, raise};
-use crate::command::scripts::script::{MOST_MEMORY, NO_FUNCTION, text_of_error};
+use crate::command::scripts::script::{MAX_MEMORY, NO_FUNCTION, text_of_error};
 use crate::command::scripts::shebang::{Complaint, Flags, check_name};
 use crate::resp::Proto;
 
 /// Steps of the libraries that one command loads, within one turn.
-pub(super) const MOST_STEPS: u64 = 1_000_000;
+pub(super) const MAX_STEPS: u64 = 1_000_000;
 /// Steps that a call of `redis.register_function` counts.
 const REGISTER_STEPS: u64 = 100;
 /// Bytes of the name and the description of a function.
-const MOST_BYTES: usize = 4 << 10;
+const MAX_BYTES: usize = 4 << 10;
 
 /// The arguments of `redis.register_function`.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ impl Loaded {
         globals: &Globals,
     ) -> Result<Self, Complaint> {
         // Collections take some more steps while the function is kept.
-        let (all, mut run) = load(library, globals, 2 * MOST_STEPS, Some(name))?;
+        let (all, mut run) = load(library, globals, 2 * MAX_STEPS, Some(name))?;
         let callback = all.iter().find(|it| it.name == name).ok_or(NO_FUNCTION)?.callback;
         let bytes = run.memory();
         run.set_global("redis", globals.running);
@@ -70,13 +70,13 @@ fn load(
     steps: u64,
     kept: Option<&[u8]>,
 ) -> Result<(Vec<Registration>, Run), Complaint> {
-    let limits = Limits { steps, memory: MOST_MEMORY as u64 };
+    let limits = Limits { steps, memory: MAX_MEMORY as u64 };
     let mut run = Run::new(&globals.library, program, Inputs { limits, seed: 0, clock: 0.0 });
     run.set_global("redis", globals.loading);
     let mut all = Vec::new();
     let mut names = BTreeSet::new();
     let error = loop {
-        match run.resume(MOST_STEPS) {
+        match run.resume(MAX_STEPS) {
             Stop::Paused => {}
             Stop::Host(number) if Function::numbered(number) == Function::Register => {
                 match register(&mut run) {
@@ -90,7 +90,7 @@ fn load(
                     new => all.extend(new),
                 }
             }
-            Stop::Host(number) => Function::numbered(number).answer(&mut run, &mut Proto::Resp2),
+            Stop::Host(number) => Function::numbered(number).reply(&mut run, &mut Proto::Resp2),
             Stop::Returned if all.is_empty() => return Err(b"ERR No functions registered".into()),
             Stop::Returned => return Ok((all, run)),
             Stop::Failed(failure) => break text_of_error(&run, failure.value),
@@ -105,7 +105,7 @@ pub(super) fn register(run: &mut Run) -> Option<Registration> {
     run.charge(REGISTER_STEPS);
     let registration = parse(run);
     match &registration {
-        Ok(_) => run.answer(&[]),
+        Ok(_) => run.reply(&[]),
         Err(text) => raise(run, text.as_bytes()),
     }
     registration.ok()
@@ -181,7 +181,7 @@ fn parse_flags(run: &Run, list: Value) -> Result<Flags, &'static str> {
 /// A string or a number as text. `otherwise` is the error for another type.
 fn short_text(run: &Run, value: Value, otherwise: &'static str) -> Result<Vec<u8>, &'static str> {
     let text = run.text(value).ok_or(otherwise)?;
-    if text.len() > MOST_BYTES {
+    if text.len() > MAX_BYTES {
         return Err("ERR the name or the description of a function has at most 4 KB");
     }
     Ok(text.into_owned())

@@ -21,7 +21,7 @@ use crate::ring::Level;
 use crate::store::Text;
 
 /// Changes whose nodes a partition keeps. Clients may have this many on their way at once.
-const MOST_NOTED: usize = 64;
+const MAX_NOTED: usize = 64;
 
 const DELETE: CommandId = CommandId::named("function|delete");
 const LOAD: CommandId = CommandId::named("function|load");
@@ -93,7 +93,7 @@ fn via<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a>
         Err(_) if change.is_in_effect(keys.store) && add_node(&name, node, &mut keys) => Ok(()),
         refused => refused,
     };
-    change.answer(outcome, reply);
+    change.reply(outcome, reply);
     Ok(())
 }
 
@@ -103,7 +103,7 @@ fn note(name: &[u8], node: &[u8], keys: &mut Keys<'_>) {
     let mut noted = Vec::new();
     Shelf::Repeated.each(keys.store, |name, value| noted.push((value.version, name.to_vec())));
     noted.sort_unstable();
-    for (_, name) in noted.iter().rev().skip(MOST_NOTED) {
+    for (_, name) in noted.iter().rev().skip(MAX_NOTED) {
         Shelf::Repeated.remove(name, keys);
     }
 }

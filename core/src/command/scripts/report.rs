@@ -49,9 +49,9 @@ impl ScriptReport {
         }
     }
 
-    /// The reply and the items in an answer, if it has a report.
-    pub(crate) fn split(answer: &[u8]) -> Option<(&[u8], impl Iterator<Item = Reported<'_>>)> {
-        let (rest, length) = answer.strip_suffix(END)?.split_last_chunk()?;
+    /// The reply and the items in a reply, if it has a report.
+    pub(crate) fn split(reply: &[u8]) -> Option<(&[u8], impl Iterator<Item = Reported<'_>>)> {
+        let (rest, length) = reply.strip_suffix(END)?.split_last_chunk()?;
         let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize)?;
         let mut reader = Reader::new(&rest[start..]);
         let items = core::iter::from_fn(move || match (reader.u8().ok()?, reader.bytes().ok()?) {

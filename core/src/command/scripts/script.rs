@@ -1,4 +1,4 @@
-//! One run of a script or a function, from its command to its answer.
+//! One run of a script or a function, from its command to its reply.
 
 use alloc::format;
 use alloc::string::ToString as _;
@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use driftless_lua::{Inputs, Limit, Limits, Position, Run, Stop, Value};
 
 use crate::command::long_call::Detour;
-use crate::command::numbers::parse_integer;
 use crate::command::quota::OOM;
 use crate::command::scripts::calls::{Access, Caller, Halt};
 use crate::command::scripts::clock::{Clock, Micros};
@@ -26,12 +25,13 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::texts::NOT_INTEGER;
 use crate::command::transaction::Queued;
+use crate::command::types::numbers::parse_integer;
 use crate::resp::{Args, Reply, Size};
 use crate::ring::Level;
 use crate::store::{Store, Text};
 
 /// Bytes of the memory of a run. Its arguments, its result and each call have the same limit.
-pub(super) const MOST_MEMORY: usize = 64 << 20;
+pub(super) const MAX_MEMORY: usize = 64 << 20;
 
 pub(crate) const KILLED: &str = "ERR Script killed by user with SCRIPT KILL...";
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
@@ -42,7 +42,7 @@ pub(super) const NO_FUNCTION: &str = "ERR Function not found";
 pub(super) enum Progress {
     /// It has used up the steps of this turn, or waits for a call.
     Paused,
-    /// It has returned or failed by itself, and its answer is written. Its writes stay.
+    /// It has returned or failed by itself, and its reply is written. Its writes stay.
     Ended,
     /// It has passed a limit, and the error is written. Its writes must be undone.
     Aborted,
@@ -65,7 +65,7 @@ pub(super) struct Script {
     /// For a function, until its library has loaded.
     loading: Option<Loading>,
     caller: Caller,
-    most_heap: usize,
+    max_heap: usize,
     /// The function of a call that waits for other partitions or another thread.
     awaited: Option<Function>,
 }
@@ -121,8 +121,8 @@ impl Script {
                 return Err(OOM.into());
             }
         }
-        let most_heap = heap_limit(result_bytes);
-        let limits = Limits { steps: envelope.steps, memory: most_heap as u64 };
+        let max_heap = heap_limit(result_bytes);
+        let limits = Limits { steps: envelope.steps, memory: max_heap as u64 };
         let inputs = Inputs { limits, seed, clock: 0.0 };
         let (mut run, callback) = if is_function && envelope.level >= Level::RELEASE_0_3 {
             interpreter.loaded((sha, &program), &name, inputs).map(|(run, it)| (run, Some(it)))?
@@ -145,14 +145,14 @@ impl Script {
         }
         let loading = Loading { callback: None, arguments, redis: globals.running };
         let mut caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), (seed, clock));
-        caller.fit_heap(most_heap);
+        caller.fit_heap(max_heap);
         if keys > 0 {
             caller.note_key(args.at(3));
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
         caller.log.access_secret = interpreter.calls.access_secret;
         let loading = (is_function && callback.is_none()).then_some(loading);
-        Ok(Self { run, sha, result_bytes: 0, name, loading, caller, most_heap, awaited: None })
+        Ok(Self { run, sha, result_bytes: 0, name, loading, caller, max_heap, awaited: None })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -189,7 +189,7 @@ impl Script {
 
     /// Counts steps for work elsewhere: `steps_for` gets its limit, and returns their number.
     pub(super) fn charge(&mut self, steps_for: impl FnOnce(u64) -> u64) {
-        self.run.charge(steps_for(self.caller.most_steps()));
+        self.run.charge(steps_for(self.caller.max_steps()));
     }
 
     /// Bytes of its Lua heap.
@@ -215,12 +215,12 @@ impl Script {
         reply: &mut Reply<'_>,
     ) -> Option<Progress> {
         if let Some(function) = self.awaited.take() {
-            return self.answer_or_halt(function, access, reply);
+            return self.reply_or_halt(function, access, reply);
         }
         let halt = match self.run.resume(steps) {
             Stop::Paused => return Some(Progress::Paused),
             Stop::Host(number) => {
-                return self.answer_or_halt(Function::numbered(number), access, reply);
+                return self.reply_or_halt(Function::numbered(number), access, reply);
             }
             Stop::Returned => match self.loading.take() {
                 Some(Loading { callback: Some(callback), arguments, redis }) => {
@@ -247,18 +247,18 @@ impl Script {
         Some(self.halt(halt, reply))
     }
 
-    fn answer_or_halt(
+    fn reply_or_halt(
         &mut self,
         function: Function,
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Option<Progress> {
-        let halt = self.answer(function, access).err()?;
+        let halt = self.reply(function, access).err()?;
         self.awaited = matches!(halt, Halt::Awaits).then_some(function);
         Some(self.halt(halt, reply))
     }
 
-    fn answer(&mut self, function: Function, access: &mut Access<'_>) -> Result<(), Halt> {
+    fn reply(&mut self, function: Function, access: &mut Access<'_>) -> Result<(), Halt> {
         let Self { run, caller, name, loading, .. } = self;
         match (function, loading) {
             (Function::Register, Some(loading)) => {
@@ -270,19 +270,19 @@ impl Script {
             (Function::Call, None) => return caller.call(run, false, access),
             (Function::ProtectedCall, None) => return caller.call(run, true, access),
             (Function::CheckRights, None) => return caller.check_rights(run),
-            _ => function.answer(run, &mut caller.proto),
+            _ => function.reply(run, &mut caller.proto),
         }
         Ok(())
     }
 
     fn put_result(&mut self, access: &Access<'_>, reply: &mut Reply<'_>) -> Result<(), Halt> {
         let start = reply.bytes_len();
-        let most = access.unclaimed().min(MOST_MEMORY);
-        let mut written = self.write_result(most, reply);
-        if !written.is_whole && most < MOST_MEMORY {
+        let max = access.unclaimed().min(MAX_MEMORY);
+        let mut written = self.write_result(max, reply);
+        if !written.is_whole && max < MAX_MEMORY {
             // Its claim will fail. But its full size decides the error, so the rest is counted.
-            written = self.write_result(MOST_MEMORY, &mut Reply::nowhere());
-            assert!(!written.is_whole || written.bytes > most, "each reply has the same count");
+            written = self.write_result(MAX_MEMORY, &mut Reply::nowhere());
+            assert!(!written.is_whole || written.bytes > max, "each reply has the same count");
         }
         self.result_bytes = written.bytes;
         self.run.charge(written.bytes as u64 / 16);
@@ -291,13 +291,13 @@ impl Script {
         claimed.inspect_err(|_| reply.truncate(start))
     }
 
-    /// Writes the result, as far as it counts at most `most` bytes.
-    fn write_result(&self, most: usize, reply: &mut Reply<'_>) -> Written {
+    /// Writes the result, as far as it counts at most `max` bytes.
+    fn write_result(&self, max: usize, reply: &mut Reply<'_>) -> Written {
         let run = &self.run;
         let proto = self.caller.proto;
-        let mut writer = ResultWriter { run, proto, left: Allowance(most), reply };
+        let mut writer = ResultWriter { run, proto, left: Allowance(max), reply };
         let is_whole = writer.put(run.results().first().copied().unwrap_or_default(), 0).is_ok();
-        Written { bytes: most - writer.left.0, is_whole }
+        Written { bytes: max - writer.left.0, is_whole }
     }
 
     /// Ends the script where it is.
@@ -319,9 +319,9 @@ impl Script {
                 self.put_error(text.as_bytes(), self.run.position(), reply);
                 return Progress::Aborted;
             }
-            Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),
-            Halt::Memory => format!("needed more than {}", Size(self.most_heap)),
-            Halt::Budget(most) => format!("would store or return more than {}", Size(most)),
+            Halt::Steps => format!("took more than {} steps", self.caller.max_steps()),
+            Halt::Memory => format!("needed more than {}", Size(self.max_heap)),
+            Halt::Budget(max) => format!("would store or return more than {}", Size(max)),
         };
         let text = format!("ERR the script {excess}; nothing was changed");
         self.put_error(text.as_bytes(), self.run.position(), reply);
@@ -340,19 +340,19 @@ impl Script {
 
 /// The text of an error that a script has raised, with its code.
 pub(super) fn text_of_error(run: &Run, error: Value) -> Complaint {
-    /// Each replica keeps the answer until the client has it.
-    const MOST_BYTES: usize = 64 << 10;
+    /// Each replica keeps the reply until the client has it.
+    const MAX_BYTES: usize = 64 << 10;
     let mut text = match error.as_table().map(|table| run.text(run.field(table, "err"))) {
         Some(Some(text)) => text.into_owned(),
         Some(None) => b"ERR unknown error".to_vec(),
         None => [b"ERR ", &run.display(error)[..]].concat(),
     };
-    text.truncate(MOST_BYTES);
+    text.truncate(MAX_BYTES);
     text
 }
 
 fn too_large() -> Complaint {
-    format!("ERR the arguments of a script have at most {}", Size(MOST_MEMORY)).into_bytes()
+    format!("ERR the arguments of a script have at most {}", Size(MAX_MEMORY)).into_bytes()
 }
 
 /// The number of keys. The last argument is the envelope.
@@ -367,7 +367,7 @@ fn count_keys(args: &Args<'_>, no_number: &'static str) -> Result<usize, &'stati
 /// The keys and the other arguments of a command, as two tables.
 fn lists(run: &mut Run, args: &Args<'_>, keys: usize) -> Result<[Value; 2], TooLarge> {
     let words = || args.iter().take(args.len() - 1).skip(3);
-    let mut left = Allowance(MOST_MEMORY);
+    let mut left = Allowance(MAX_MEMORY);
     words().try_for_each(|word| left.take(word.len()))?;
     let mut words = words();
     Ok([keys, usize::MAX].map(|count| {

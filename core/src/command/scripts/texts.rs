@@ -18,10 +18,10 @@ use crate::resp::{Args, Reply};
 use crate::store::{INDEXES, Store, Text, Value, Version};
 
 /// Bytes of a script or a library. A turn compiles it.
-pub(crate) const MOST_TEXT: usize = 1 << 20;
+pub(crate) const MAX_TEXT: usize = 1 << 20;
 pub(super) const TOO_LONG: &str = "ERR a script or a library has at most 1 MB";
 /// Bytes of all texts, with [`KEY_BYTES`] for each. A resharding copies them while clients wait.
-pub(super) const MOST_BYTES: usize = 16 << 20;
+pub(super) const MAX_BYTES: usize = 16 << 20;
 pub(super) const KEY_BYTES: usize = 1 << 10;
 pub(super) const FULL: &str =
     "ERR all scripts and libraries together have at most 16 MB: remove some with SCRIPT FLUSH";
@@ -30,7 +30,7 @@ const OVERSIZE: usize = 4;
 const NO_MEMORY: &str = "OOM every partition keeps a copy of each script and library, and \
                          'maxmemory' has no room for these copies";
 /// Texts of EVAL that are kept, as in Redis.
-const MOST_CACHED: usize = 500;
+const MAX_CACHED: usize = 500;
 
 pub(crate) const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 pub(crate) const UNKILLABLE: &str = "UNKILLABLE The script is in the log, and all replicas run it. \
@@ -205,13 +205,13 @@ pub(super) fn make_room(
     for kept in [Shelf::Library, Shelf::Function] {
         kept.each(keys.store, |_, value| total += value.content.bytes() + KEY_BYTES);
     }
-    if total > MOST_BYTES {
+    if total > MAX_BYTES {
         return Err(FULL);
     }
     if (if shelf == Shelf::Library { total } else { new }) > cache_bytes.saturating_mul(OVERSIZE) {
         return Err(NO_MEMORY);
     }
-    for (cache, most) in [(Shelf::Loaded, usize::MAX), (Shelf::Cached, MOST_CACHED)] {
+    for (cache, max) in [(Shelf::Loaded, usize::MAX), (Shelf::Cached, MAX_CACHED)] {
         let mut used = if cache == shelf { new } else { 0 };
         let mut texts = Vec::new();
         cache.each(keys.store, |name, value| {
@@ -220,8 +220,7 @@ pub(super) fn make_room(
         texts.sort_unstable();
         for (newer, (_, name, size)) in texts.iter().rev().enumerate() {
             // The newest text of a cache may exceed it.
-            if (used > 0 && used + size > cache_bytes) || total + size > MOST_BYTES || newer >= most
-            {
+            if (used > 0 && used + size > cache_bytes) || total + size > MAX_BYTES || newer >= max {
                 cache.remove(name, keys);
             } else {
                 used += size;
@@ -243,13 +242,13 @@ fn make_room_among_cached(new: usize, keys: &mut Keys<'_>) -> Result<(), &'stati
             None => used += size,
         }
     });
-    if used > MOST_BYTES {
+    if used > MAX_BYTES {
         return Err(FULL);
     }
     cached.sort_unstable();
     for (newer, (_, name, size)) in cached.iter().rev().enumerate() {
         used += size;
-        if used > MOST_BYTES || newer >= MOST_CACHED {
+        if used > MAX_BYTES || newer >= MAX_CACHED {
             Shelf::Cached.remove(name, keys);
         }
     }
@@ -273,7 +272,7 @@ fn load<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 }
 
 fn keep(shelf: Shelf, text: &[u8], apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'static> {
-    if text.len() > MOST_TEXT {
+    if text.len() > MAX_TEXT {
         return Err(TOO_LONG.into());
     }
     let mut keys = apply.keys()?;

@@ -22,7 +22,7 @@ use crate::store::{CLOSED, KeySet, SCRIPT_TIME, Store};
 use crate::time::Stamp;
 
 /// An operation that uses more keys has no twin.
-const MOST_KEYS: usize = 4 << 10;
+const MAX_KEYS: usize = 4 << 10;
 /// No holder counts the Lua heap of a twin. It may have these bytes, and as many times its reply.
 const FREE_HEAP: usize = 1 << 20;
 const REPLY_COPIES: usize = 3;
@@ -74,7 +74,7 @@ impl Originals {
     }
 
     pub(super) fn add_key(&mut self, key: Key<'_>, store: &Store) {
-        self.is_complete &= self.names.len() < MOST_KEYS;
+        self.is_complete &= self.names.len() < MAX_KEYS;
         if self.is_complete && self.names.insert((key.keyspace, key.name.to_vec())) {
             self.store.share_key(key, store);
         }
@@ -116,19 +116,19 @@ impl Rerun {
         self.texts.len() + self.keys().map(|key| KEY_BYTES + 2 * key.name.len()).sum::<usize>()
     }
 
-    /// Runs the operation on its originals. Returns its reply, which may have `most` bytes.
+    /// Runs the operation on its originals. Returns its reply, which may have `max` bytes.
     pub(in crate::command) fn run(
         &self,
         op: &[u8],
         applying: Applying<'_>,
         mut store: Store,
-        (proto, most): (Proto, usize),
+        (proto, max): (Proto, usize),
     ) -> Option<Vec<u8>> {
         store.import(&self.texts, applying.version).ok()?;
         let state = (&mut store, &mut Interpreter::default());
         let mut bytes = Vec::new();
         let buffer = &mut ArgsBuffer::default();
-        let reply = &mut Bounded::new(&mut bytes, proto, most);
+        let reply = &mut Bounded::new(&mut bytes, proto, max);
         ScriptWrite::default().resume(
             op,
             (applying, self.stamp),

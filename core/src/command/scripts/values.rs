@@ -1,13 +1,13 @@
-//! Turns answers of commands into values of Lua, and the result of a script into an answer, as
+//! Turns replies of commands into values of Lua, and the result of a script into a reply, as
 //! Redis does.
 
 use alloc::vec::Vec;
 
 use driftless_lua::{Run, Table, Unpacked, Value};
 
-use crate::command::numbers::parse_float;
-use crate::command::sorted_sets::ScoreText;
-use crate::resp::{self, MOST_DEPTH, Proto, Reply};
+use crate::command::types::numbers::parse_float;
+use crate::command::types::sorted_sets::ScoreText;
+use crate::resp::{self, MAX_DEPTH, Proto, Reply};
 
 /// Bytes that a value counts besides those of its string.
 pub(super) const VALUE_BYTES: usize = 16;
@@ -42,16 +42,16 @@ pub(super) fn wrap_text(run: &mut Run, name: &str, text: &[u8]) -> Value {
     wrap(run, name, text)
 }
 
-/// The answer of a command, for a script that speaks this version of the protocol.
+/// The reply of a command, for a script that speaks this version of the protocol.
 #[expect(clippy::cast_precision_loss, reason = "Lua has no other numbers")]
 pub(super) fn to_lua(
     run: &mut Run,
-    answer: resp::Value<'_>,
+    reply: resp::Value<'_>,
     proto: Proto,
     left: &mut Allowance,
 ) -> Result<Value, TooLarge> {
-    left.take(if let resp::Value::Bulk(bytes) = answer { bytes.len() } else { 0 })?;
-    Ok(match answer {
+    left.take(if let resp::Value::Bulk(bytes) = reply { bytes.len() } else { 0 })?;
+    Ok(match reply {
         resp::Value::Bulk(bytes) => run.string(bytes),
         resp::Value::Integer(number) => (number as f64).into(),
         resp::Value::Null if proto == Proto::Resp2 => Value::FALSE,
@@ -107,8 +107,8 @@ pub(super) struct ResultWriter<'a, 'r> {
     pub(super) reply: &'a mut Reply<'r>,
 }
 
-/// The answer to a transaction takes one more level.
-const DEEPEST: usize = MOST_DEPTH - 1;
+/// The reply to a transaction takes one more level.
+const DEEPEST: usize = MAX_DEPTH - 1;
 
 impl<'a> ResultWriter<'a, '_> {
     pub(super) fn put(&mut self, value: Value, depth: usize) -> Result<(), TooLarge> {

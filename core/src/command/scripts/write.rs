@@ -28,14 +28,14 @@ use crate::command::scripts::report::ScriptReport;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::twin::Originals;
 use crate::command::scripts::{STEPS_AN_ITEM, has_script, steps_of_turn};
-use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
+use crate::command::transaction::{Queued, Transaction, max_replies, replies_too_long};
 use crate::resp::{ArgsBuffer, Bound, Bounded, Reply};
 use crate::ring::Level;
 use crate::store::{Rollback, Store};
 use crate::time::Stamp;
 
 /// A leader that has not heard of the level of the cluster yet gives an operation no bound.
-const MOST_BUDGET: usize = 512 << 20;
+const MAX_BUDGET: usize = 512 << 20;
 const APPLIED: &str = "the operation was read when it was applied";
 
 /// What the scripts of an operation leave to the leader.
@@ -55,12 +55,12 @@ pub(crate) struct ScriptWrite {
     budget: Option<Budget>,
     /// The script that goes on in the next turn, and its messages.
     paused: Option<(Box<Script>, Vec<Publication>)>,
-    /// In a transaction: the commands that have ended, and their answers.
+    /// In a transaction: the commands that have ended, and their replies.
     place: usize,
-    answers: Vec<u8>,
+    replies: Vec<u8>,
     returned: ReturnedMessages,
     report: ScriptReport,
-    /// What those answers have left of the bound, if the transaction has no script.
+    /// What those replies have left of the bound, if the transaction has no script.
     bound: Option<Bound>,
     /// Runs the commands outside of scripts.
     detour: Detour,
@@ -125,17 +125,17 @@ impl ScriptWrite {
         let keyspace = command.keyspace;
         let args = command.args(buffer);
         let args = args.expect(APPLIED);
-        let most = steps_of_turn(applying.steps);
+        let max = steps_of_turn(applying.steps);
         let budget = self.budget.get_or_insert_with(|| {
             if has_script(spec, &args) {
-                Budget::new(command.budget.min(MOST_BUDGET), command.room(store))
+                Budget::new(command.budget.min(MAX_BUDGET), command.headroom(store))
             } else {
-                Budget::of_write(spec, command.budget, command.room(store))
+                Budget::of_write(spec, command.budget, command.headroom(store))
             }
         });
         let result_bytes = if budget.has_quota() { command.budget } else { usize::MAX };
         let guard = Guard::of(spec, &args);
-        let steps = most;
+        let steps = max;
         store.open_journal(applying.version);
         self.detour.begin_turn(call_steps, applying.steps);
         let turn = &mut Turn {
@@ -172,7 +172,7 @@ impl ScriptWrite {
         self.effects.changed.extend(turn.store.close_journal());
         let budget = self.budget.as_ref().expect("the operation has begun");
         budget.settle(applying.now, applying.version, turn.store);
-        let items = 1 + ((most - turn.steps) / STEPS_AN_ITEM) as usize;
+        let items = 1 + ((max - turn.steps) / STEPS_AN_ITEM) as usize;
         applying.visited.update(|visited| visited.saturating_add(items));
         Some(core::mem::take(self).effects)
     }
@@ -192,18 +192,18 @@ impl ScriptWrite {
         if has_script || !transaction.is_single {
             reply.array(transaction.commands.len());
         }
-        let mut answers = core::mem::take(&mut self.answers);
-        let most = answers_most(reply.most());
+        let mut replies = core::mem::take(&mut self.replies);
+        let max = max_replies(reply.max());
         for command in &transaction.commands[self.place..] {
             if !self.is_unfinished() && turn.guard.is_some_and(|guard| guard.is_pipeline) {
                 self.budget.as_ref().expect("the operation has begun").renew();
             }
-            let is_full = answers.len() > most;
-            // Without scripts, the answers share one bound, as in any other transaction.
+            let is_full = replies.len() > max;
+            // Without scripts, the replies share one bound, as in any other transaction.
             let own = &mut if has_script {
-                Reply::new(&mut answers, reply.proto()).within(reply.most())
+                Reply::new(&mut replies, reply.proto()).within(reply.max())
             } else {
-                self.bound.unwrap_or(reply.bound()).resume(&mut answers)
+                self.bound.unwrap_or(reply.bound()).resume(&mut replies)
             };
             own.set_proto(transaction.protos.at(self.place, reply.proto()));
             if command.spec.runs_script() {
@@ -214,7 +214,7 @@ impl ScriptWrite {
                 self.returned.collect(&command.args, self.place, &mut self.effects.published);
             } else if (is_full || own.is_spent()) && matches!(command.spec.run, Run::Read(_)) {
                 own.spend();
-                answers_too_long(most, own);
+                replies_too_long(max, own);
             } else {
                 if let Some(originals) = &mut self.effects.originals {
                     originals.add(command, turn.store);
@@ -230,13 +230,13 @@ impl ScriptWrite {
             }
             self.bound = Some(own.bound());
             if self.is_unfinished() {
-                self.answers = answers;
+                self.replies = replies;
                 reply.truncate(start);
                 return Ok(());
             }
             self.place += 1;
         }
-        reply.raw(&answers);
+        reply.raw(&replies);
         self.returned.put(reply);
         Ok(())
     }
@@ -269,7 +269,7 @@ impl ScriptWrite {
         let (mut script, mut published) = if let Some((script, published)) = self.paused.take() {
             (*script, published)
         } else {
-            let seed = store.chance(applying.version).wrapping_add(self.place as u64);
+            let seed = store.seed(applying.version).wrapping_add(self.place as u64);
             let inputs = (seed, Clock::new(Micros::of(stamp)));
             match Script::begin(command, inputs, result_bytes, store, interpreter) {
                 Ok(script) => (script, Vec::new()),

@@ -16,11 +16,11 @@ use crate::resp::{Args, Reply};
 use crate::store::{Catalog, INDEXED_KEYSPACE, StoredDefinition};
 
 /// Each write compares its key with the prefixes of all indexes.
-const MOST_INDEXES: usize = 256;
+const MAX_INDEXES: usize = 256;
 /// Bytes of all definitions and aliases. Each change writes them all, in each partition.
-const MOST_BYTES: usize = 1 << 20;
-const MOST_NAME_BYTES: usize = 1 << 10;
-const MOST_ALIASES: usize = 1 << 10;
+const MAX_BYTES: usize = 1 << 20;
+const MAX_NAME_BYTES: usize = 1 << 10;
+const MAX_ALIASES: usize = 1 << 10;
 
 const TOO_MANY: &str = "ERR a cluster has at most 256 indexes, with 1 MB of definitions in all";
 const WRONG_NAME: &str = "ERR the name of an index has at most 1024 bytes";
@@ -48,7 +48,7 @@ pub(super) fn added_fields<'a>(args: &Args<'a>, is_on_json: bool) -> Result<Vec<
 
 /// FT.CREATE index [option ...] SCHEMA field ...
 pub(super) fn create<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    if args.at(1).len() > MOST_NAME_BYTES {
+    if args.at(1).len() > MAX_NAME_BYTES {
         return Err(WRONG_NAME.into());
     }
     // The engine of the client has given a better error.
@@ -152,12 +152,12 @@ fn change<'a>(
 }
 
 fn give_alias(alias: &[u8], at: usize, catalog: &mut Catalog) -> Result<(), Refusal> {
-    if alias.len() > MOST_NAME_BYTES {
+    if alias.len() > MAX_NAME_BYTES {
         return Err(WRONG_ALIAS.into());
     }
     assert!(catalog.position_of_alias(alias).is_none(), "an alias belongs to one index");
     catalog.0[at].aliases.insert(alias.to_vec());
-    if catalog.0.iter().map(|listed| listed.aliases.len()).sum::<usize>() > MOST_ALIASES {
+    if catalog.0.iter().map(|listed| listed.aliases.len()).sum::<usize>() > MAX_ALIASES {
         return Err(TOO_MANY_ALIASES.into());
     }
     check_size(catalog)
@@ -175,7 +175,7 @@ fn take_alias(alias: &[u8], catalog: &mut Catalog) -> Result<bool, Refusal> {
 fn check_size(catalog: &Catalog) -> Result<(), Refusal> {
     let definitions = catalog.0.iter().map(|listed| listed.stored.encoded().len());
     let aliases = catalog.0.iter().flat_map(|listed| &listed.aliases).map(Vec::len);
-    if catalog.0.len() > MOST_INDEXES || definitions.chain(aliases).sum::<usize>() > MOST_BYTES {
+    if catalog.0.len() > MAX_INDEXES || definitions.chain(aliases).sum::<usize>() > MAX_BYTES {
         return Err(TOO_MANY.into());
     }
     Ok(())
@@ -203,9 +203,9 @@ mod tests {
 
     #[test]
     fn each_limit_of_the_catalog_holds_by_itself() {
-        assert!(fits(MOST_INDEXES, 8));
-        assert!(!fits(MOST_INDEXES + 1, 8));
-        assert!(fits(64, MOST_BYTES / 64 - 8));
-        assert!(!fits(64, MOST_BYTES / 64));
+        assert!(fits(MAX_INDEXES, 8));
+        assert!(!fits(MAX_INDEXES + 1, 8));
+        assert!(fits(64, MAX_BYTES / 64 - 8));
+        assert!(!fits(64, MAX_BYTES / 64));
     }
 }

@@ -59,7 +59,7 @@ pub(crate) struct Inquiry {
     id: CommandId,
     proto: Proto,
     /// The bound of its reply.
-    most: usize,
+    max: usize,
     partitioning: Partitioning,
     stage: Stage,
     subject: Subject,
@@ -142,7 +142,7 @@ impl Inquiry {
         args: &Args<'_>,
         partitioning: Partitioning,
         proto: Proto,
-        most: usize,
+        max: usize,
     ) -> Result<Self, Vec<u8>> {
         let deletes = args.len() == 3 && args.at(2).eq_ignore_ascii_case(b"DD");
         let stage = match spec.id {
@@ -174,7 +174,7 @@ impl Inquiry {
         Ok(Self {
             id: spec.id,
             proto,
-            most,
+            max,
             partitioning,
             stage,
             subject: Subject::of(spec.id),
@@ -341,7 +341,7 @@ impl Inquiry {
             return self.end_round(replies, args, may_use);
         }
         self.deferred.add(replies)?;
-        if self.deferred.bytes() > self.most {
+        if self.deferred.bytes() > self.max {
             return self.reply_with(|reply| {
                 reply.takes(usize::MAX);
                 Ok(())
@@ -627,8 +627,7 @@ impl Inquiry {
         put: impl FnOnce(&mut Reply<'_>) -> Result<(), Malformed>,
     ) -> Result<Next, Malformed> {
         let mut bytes = Vec::new();
-        let error =
-            Reply::new(&mut bytes, self.proto).within(self.most).bounded(|it| put(it).err());
+        let error = Reply::new(&mut bytes, self.proto).within(self.max).bounded(|it| put(it).err());
         error.map_or(Ok(Next::Reply(bytes)), Err)
     }
 }

@@ -3,7 +3,7 @@
 //! * `define`: the changes of indexes and aliases, as each partition applies them.
 //! * `inquiry`: the rounds in which the engine of a client asks the partitions.
 //! * `subject`: the index that an inquiry is about, behind any alias.
-//! * `step`: what a partition does in a round. `plan` and `finding`: its question and its answer.
+//! * `step`: what a partition does in a round. `plan` and `finding`: its question and its reply.
 //! * `slow`: the rounds that need more than their limit of steps.
 //! * `page` and `info`: the replies of FT.SEARCH and FT.INFO. `rows`: those of aggregations.
 

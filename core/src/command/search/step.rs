@@ -210,7 +210,7 @@ impl Search<'_> {
         if reply.is_spent() {
             return Ok(());
         }
-        let contents = match self.reader.contents(self.query, key, reply.most()) {
+        let contents = match self.reader.contents(self.query, key, reply.max()) {
             Err(Error::TooLarge) => {
                 reply.takes(usize::MAX);
                 return Ok(());

@@ -1,7 +1,7 @@
 //! Where the keys of a command are among its arguments.
 
-use crate::command::numbers::parse_integer;
 use crate::command::spec::{Spec, access};
+use crate::command::types::numbers::parse_integer;
 use crate::resp::Args;
 
 /// Some keys of a command, and how it uses them.

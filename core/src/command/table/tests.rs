@@ -81,14 +81,14 @@ fn every_row_makes_sense() {
         let name = spec.name;
         assert!(spec.arity != 0, "{name}");
         assert!(!spec.docs.summary.is_empty() && !spec.docs.since.is_empty(), "{name}");
-        let least = i8::try_from(spec.arity.unsigned_abs()).expect("small");
+        let min = i8::try_from(spec.arity.unsigned_abs()).expect("small");
         for keys in spec.keys.iter().filter(|keys| keys.access & access::NOT_KEY == 0) {
             if let Places::Range { first, last, step } = keys.places {
                 let first = i8::try_from(first).expect("small");
                 // The sources of PFMERGE may be none.
-                let least = least + i8::from(name == "pfmerge" && last < 0) * 2;
-                assert!(first >= 1 && step >= 1 && first + last.max(0) < least, "{name}");
-                assert!(first - last.min(0) <= least, "{name}");
+                let min = min + i8::from(name == "pfmerge" && last < 0) * 2;
+                assert!(first >= 1 && step >= 1 && first + last.max(0) < min, "{name}");
+                assert!(first - last.min(0) <= min, "{name}");
             }
         }
         let split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));

@@ -1,4 +1,4 @@
-//! Bitmaps. The answers are those of Redis 8.
+//! Bitmaps. The replies are those of Redis 8.
 
 use super::*;
 use crate::ids::Key;
@@ -107,7 +107,7 @@ fn operations() {
 #[test]
 fn sparse_bitmaps_of_512_mb_stay_small() {
     let mut leader = Leader::new();
-    for (line, answer) in [
+    for (line, reply) in [
         ("SETBIT a 4294967295 1", ":0"),
         ("BITFIELD a SET u16 131064 65535", "*1 :0"),
         ("SETBIT b 131072 1", ":0"),
@@ -118,7 +118,7 @@ fn sparse_bitmaps_of_512_mb_stay_small() {
         ("BITPOS c 1 20000", ":3000000000"),
         ("BITFIELD_RO c GET u16 131064", "*1 :65407"),
     ] {
-        assert_eq!(leader.line(line), answer, "{line}");
+        assert_eq!(leader.line(line), reply, "{line}");
     }
     leader.store.check();
     for name in [b"a", b"b", b"c"] {

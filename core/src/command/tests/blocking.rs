@@ -83,12 +83,12 @@ fn elements_can_be_put_back() {
         leader.line(fill);
         let before = leader.line(content);
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-        let answer = leader.raw(&words);
+        let reply = leader.raw(&words);
         assert_ne!(leader.line(content), before, "{command}");
         let mut buffer = ArgsBuffer::default();
         let mut bytes = Vec::new();
         let args = buffer.compose(&mut bytes, &words);
-        let (taken, _) = decode(&answer).expect("it is an answer").expect("it is whole");
+        let (taken, _) = decode(&reply).expect("it is an answer").expect("it is whole");
         let undo = put_back(&args, taken);
         let undo: Vec<&[u8]> = undo.iter().map(Vec::as_slice).collect();
         leader.raw(&undo);

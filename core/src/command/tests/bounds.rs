@@ -50,13 +50,13 @@ fn with_args_of(command: &str, then: &mut dyn FnMut(&Args<'_>)) {
     with_args(command, then);
 }
 
-/// Applies a write with or without a bound, within a turn or outside. Returns its answer.
+/// Applies a write with or without a bound, within a turn or outside. Returns its reply.
 fn write(leader: &mut Leader, line: &str, bound: Option<usize>, steps: usize) -> String {
     let mut op = Vec::new();
     with_args(line, |args| {
         let spec = resolve(args).expect("it is a command");
         match bound {
-            Some(most) => encode_bounded(spec, Keyspace(0), args, most, &mut op),
+            Some(max) => encode_bounded(spec, Keyspace(0), args, max, &mut op),
             None => encode(spec, Keyspace(0), args, &mut op),
         }
     });
@@ -84,8 +84,8 @@ fn a_write_beyond_its_bound_changes_nothing_and_an_older_entry_has_none() {
         assert_eq!(leader.store.digest(), before, "{line}");
 
         let mut roomy = filled();
-        let answer = write(&mut roomy, line, Some(2 * BOUND), steps);
-        assert_eq!(write(&mut leader, line, None, steps), answer, "{line}");
+        let reply = write(&mut roomy, line, Some(2 * BOUND), steps);
+        assert_eq!(write(&mut leader, line, None, steps), reply, "{line}");
         assert_eq!(leader.store.digest(), roomy.store.digest(), "{line}");
         assert_ne!(leader.store.digest(), before, "{line}");
     }
@@ -95,11 +95,8 @@ fn a_write_beyond_its_bound_changes_nothing_and_an_older_entry_has_none() {
 fn the_commands_of_a_transaction_share_its_bound() {
     for command in ["LMOVE list list LEFT LEFT", "BLPOP list 0", "BZPOPMIN sorted 0"] {
         let line = format!("{command}; {command}; {command}; SET small 1");
-        let answer = write(&mut filled(), &line, Some(BOUND), usize::MAX);
-        assert!(
-            answer.ends_with(&format!("\r\n{OVER_BUDGET}\r\n{OVER_BUDGET}\r\n+OK")),
-            "{answer}"
-        );
+        let reply = write(&mut filled(), &line, Some(BOUND), usize::MAX);
+        assert!(reply.ends_with(&format!("\r\n{OVER_BUDGET}\r\n{OVER_BUDGET}\r\n+OK")), "{reply}");
     }
 }
 
@@ -119,7 +116,7 @@ fn a_read_beyond_its_bound_gets_only_an_error() {
         let found = &Cell::default();
         let now = WallTime(leader.log);
         let steps = usize::MAX;
-        let reading = Reading { log: now, clock: now, chance: 5, found, steps };
+        let reading = Reading { log: now, clock: now, seed: 5, found, steps };
         let reply = &mut Reply::new(&mut out, Proto::Resp2).within(BOUND);
         let outcome = with_args(line, |args| {
             let spec = resolve(args).expect("it is a command");

@@ -1,4 +1,4 @@
-//! The conditional writes of Redis 8, with its answers.
+//! The conditional writes of Redis 8, with its replies.
 
 use super::*;
 

@@ -155,8 +155,8 @@ fn without_a_quota_no_write_stores_more_than_its_arguments() {
     let mut wrong = Vec::new();
     each_sample(|sample, spec, args, leader| {
         let (reply, grown) = write(spec, args, 0, leader);
-        let most = if reply.starts_with(b"-OOM") { 0 } else { 3 * args.bytes_len() + FEW };
-        wrong.extend((grown > most).then(|| format!("{sample} stores {grown} bytes")));
+        let max = if reply.starts_with(b"-OOM") { 0 } else { 3 * args.bytes_len() + FEW };
+        wrong.extend((grown > max).then(|| format!("{sample} stores {grown} bytes")));
     });
     assert_eq!(wrong, [""; 0]);
 }

@@ -34,8 +34,8 @@ fn sealed(value: &[u8], version: u16) -> Vec<u8> {
 }
 
 fn dump(leader: &mut Leader, name: &str) -> Vec<u8> {
-    let answer = leader.raw(&[b"DUMP", name.as_bytes()]);
-    let Ok(Some((Value::Bulk(payload), _))) = decode(&answer) else { panic!("{answer:?}") };
+    let reply = leader.raw(&[b"DUMP", name.as_bytes()]);
+    let Ok(Some((Value::Bulk(payload), _))) = decode(&reply) else { panic!("{reply:?}") };
     payload.to_vec()
 }
 
@@ -184,22 +184,22 @@ fn compressed_strings_count_against_the_bound_of_a_write() {
     let mut buffer = ArgsBuffer::default();
     let mut bytes = Vec::new();
     let args = buffer.compose(&mut bytes, &[b"RESTORE", b"k", b"0", &payload]);
-    for (most, stored) in [(2048, ":0"), (4096, ":2641")] {
+    for (max, stored) in [(2048, ":0"), (4096, ":2641")] {
         let mut leader = Leader::new();
         let mut op = Vec::new();
-        encode_bounded(resolve(&args).expect("a command"), Keyspace(0), &args, most, &mut op);
+        encode_bounded(resolve(&args).expect("a command"), Keyspace(0), &args, max, &mut op);
         let now = WallTime(1000);
         let version = Version(1);
         let visited = &Cell::new(0);
         let applying = Applying { now, version, steps: 256, visited };
-        let answer = carry_out(&op, applying, &mut leader.store);
-        assert_eq!(answer.starts_with(b"-ERR the write would store"), stored == ":0");
+        let reply = carry_out(&op, applying, &mut leader.store);
+        assert_eq!(reply.starts_with(b"-ERR the write would store"), stored == ":0");
         assert_eq!(leader.line("STRLEN k"), stored);
     }
 }
 
 #[test]
-fn the_dump_of_a_stream_ends_at_the_bound_of_an_answer() {
+fn the_dump_of_a_stream_ends_at_the_bound_of_a_reply() {
     let mut leader = Leader::new();
     for name in ["a", "b"].repeat(50) {
         leader.line(&format!("XADD k * {} 1", name.repeat(900)));
@@ -210,7 +210,7 @@ fn the_dump_of_a_stream_ends_at_the_bound_of_an_answer() {
     let args = buffer.compose(&mut bytes, &[b"DUMP", b"k"]);
     let log = WallTime(1000);
     let found = &Cell::default();
-    let reading = Reading { log, clock: log, chance: 0, found, steps: usize::MAX };
+    let reading = Reading { log, clock: log, seed: 0, found, steps: usize::MAX };
     let reply = &mut Reply::new(&mut out, Proto::Resp2).within(8192);
     let _ =
         read(resolve(&args).expect("a command"), Keyspace(0), &args, reading, &leader.store, reply);

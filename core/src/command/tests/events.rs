@@ -10,13 +10,13 @@ use crate::store::KeyEvent;
 fn check(leader: &mut Leader, story: &str) {
     for line in story.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (command, wanted) = line.split_once(" ->").expect("a command and its events");
-        let answer = leader.line(command);
+        let reply = leader.line(command);
         let name = |event: &KeyEvent| {
             let key = String::from_utf8_lossy(&event.name);
             alloc::format!("{} {key}", event.event)
         };
         let found: Vec<String> = leader.store.take_events().iter().map(name).collect();
-        assert_eq!(found.join(", "), wanted.trim(), "{command}: {answer}");
+        assert_eq!(found.join(", "), wanted.trim(), "{command}: {reply}");
     }
 }
 

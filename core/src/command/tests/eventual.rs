@@ -23,7 +23,7 @@ impl Mirror {
         Self { replicas: [1, 2].map(|actor| Crdt::new(&config, Actor(actor))), compared: 0 }
     }
 
-    /// Runs a command at the leader, and returns its answer. The command must do the same here,
+    /// Runs a command at the leader, and returns its reply. The command must do the same here,
     /// unless it is refused, or a refused one has changed its keys before.
     pub(super) fn run(&mut self, leader: &mut Leader, words: &[&[u8]]) -> String {
         let mut buffer = ArgsBuffer::default();
@@ -44,10 +44,10 @@ impl Mirror {
             && (!reads_all || all_keys(view).chain(all_keys(store)).all(|key| is_equal(&key)))
             // These show how a key is stored, or a setting of consensus partitions.
             && !spec.name.contains('|');
-        let answer = leader.raw(words);
+        let reply = leader.raw(words);
         if is_comparable {
             let now = WallTime(leader.log);
-            assert_eq!(self.carry_out(spec, leader.keyspace, &args, now), answer, "{words:?}");
+            assert_eq!(self.carry_out(spec, leader.keyspace, &args, now), reply, "{words:?}");
             for (replica, key) in
                 self.replicas.iter().flat_map(|it| keys.iter().map(move |key| (it, key)))
             {
@@ -59,7 +59,7 @@ impl Mirror {
             }
             self.compared += 1;
         }
-        String::from_utf8_lossy(&answer).trim_end().replace("\r\n", " ")
+        String::from_utf8_lossy(&reply).trim_end().replace("\r\n", " ")
     }
 
     fn carry_out(
@@ -75,7 +75,7 @@ impl Mirror {
         let steps = usize::MAX;
         if let Run::Read(_) = spec.run {
             let found = &Cell::default();
-            let reading = Reading { log: now, clock: now, chance: 5, found, steps };
+            let reading = Reading { log: now, clock: now, seed: 5, found, steps };
             assert_eq!(read(spec, keyspace, args, reading, first.view(), reply), Outcome::Done);
         } else if let Err(refusal) = check(spec, args) {
             refusal.put(reply);

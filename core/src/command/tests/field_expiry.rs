@@ -8,9 +8,9 @@ use crate::store::{Type, Version};
 use crate::time::WallTime;
 
 /// Removes keys and fields that have ended, as an entry of background expiry does.
-fn expire(leader: &mut Leader, most: u32) {
+fn expire(leader: &mut Leader, max: u32) {
     leader.version += 1;
-    leader.store.expire(WallTime(leader.log), most, Version(leader.version));
+    leader.store.expire(WallTime(leader.log), max, Version(leader.version));
     leader.store.check();
 }
 
@@ -132,7 +132,7 @@ fn expired_fields_are_invisible() {
 fn reads_wait_for_the_log_where_a_field_has_ended_by_the_clock() {
     let mut leader = leader_with_deadlines();
     leader.clock = 1050;
-    for (command, answer) in [
+    for (command, reply) in [
         ("HGET h a", "overdue"),
         ("HGET h c", "$1 3"),
         ("HMGET h c a", "overdue"),
@@ -144,7 +144,7 @@ fn reads_wait_for_the_log_where_a_field_has_ended_by_the_clock() {
         ("HRANDFIELD h", "overdue"),
         ("EXISTS h", ":1"),
     ] {
-        assert_eq!(leader.line(command), answer, "{command}");
+        assert_eq!(leader.line(command), reply, "{command}");
     }
     assert_eq!(leader.line("HDEL h c"), ":1");
     assert_eq!(leader.line("EXISTS h"), "overdue", "the last fields have ended");

@@ -1,4 +1,4 @@
-//! Places. The answers are those of Redis 8.
+//! Places. The replies are those of Redis 8.
 
 use super::*;
 

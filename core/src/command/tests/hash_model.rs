@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::command::tests::model::{bulk, play};
-use crate::rng::Chance;
+use crate::rng::Rng;
 
 /// The effect of commands, in the simplest code.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl Model {
     fn run(&mut self, words: &[&str]) -> String {
         let key = words[1].to_string();
         let old = self.hashes.get(&key).cloned();
-        let answer = match words[0] {
+        let reply = match words[0] {
             "COPY" => {
                 let copies = old.is_some();
                 old.map(|hash| self.hashes.insert(words[2].to_string(), hash));
@@ -47,7 +47,7 @@ impl Model {
             _ => self.hashes.entry(key).or_default().run(words, self.now),
         };
         self.hashes.retain(|_, hash| !hash.fields.is_empty());
-        answer
+        reply
     }
 }
 
@@ -99,13 +99,13 @@ impl Hash {
     }
 }
 
-fn command(chance: &mut Chance) -> Vec<String> {
-    let key = format!("k{}", chance.up_to(3));
-    let other = format!("k{}", chance.up_to(3));
-    let field = format!("field{}", chance.up_to(99));
-    let number = chance.up_to(1 << 40).to_string();
-    let span = chance.up_to(400).to_string();
-    let line = match chance.up_to(60) {
+fn command(rng: &mut Rng) -> Vec<String> {
+    let key = format!("k{}", rng.up_to(3));
+    let other = format!("k{}", rng.up_to(3));
+    let field = format!("field{}", rng.up_to(99));
+    let number = rng.up_to(1 << 40).to_string();
+    let span = rng.up_to(400).to_string();
+    let line = match rng.up_to(60) {
         0..=24 => format!("HSET {key} {field} {number}"),
         25..=29 => format!("HINCRBY {key} {field} {number}"),
         30..=32 => format!("HDEL {key} {field}"),
@@ -116,9 +116,9 @@ fn command(chance: &mut Chance) -> Vec<String> {
         54..=55 => format!("HPERSIST {key} FIELDS 1 {field}"),
         56 => format!("EXISTS {key}"),
         57 => "DBSIZE ".to_string(),
-        58 if chance.chance(1, 3) => format!("PEXPIRE {key} 1{span}"),
-        59 if chance.chance(1, 5) && key != other => format!("COPY {key} {other} REPLACE"),
-        60 if chance.chance(1, 5) => format!("DEL {key}"),
+        58 if rng.chance(1, 3) => format!("PEXPIRE {key} 1{span}"),
+        59 if rng.chance(1, 5) && key != other => format!("COPY {key} {other} REPLACE"),
+        60 if rng.chance(1, 5) => format!("DEL {key}"),
         _ => format!("HLEN {other}"),
     };
     line.split(' ').map(ToString::to_string).collect()
@@ -128,9 +128,9 @@ fn command(chance: &mut Chance) -> Vec<String> {
 fn random_commands_on_hashes_do_what_the_model_does() {
     for seed in 1..=3 {
         let mut model = Model::default();
-        play(seed, |chance, now| {
+        play(seed, |rng, now| {
             model.tick(now);
-            let words = command(chance);
+            let words = command(rng);
             let expected = model.run(&words.iter().map(String::as_str).collect::<Vec<_>>());
             (words, expected)
         });

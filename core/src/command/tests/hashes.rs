@@ -126,8 +126,8 @@ fn random_fields_are_fields_of_the_hash() {
     for count in [1, 5, 300] {
         let mut leader = filled(count);
         let choose = |leader: &mut Leader, command: &str| -> Vec<String> {
-            let answer = leader.line(command);
-            let words = answer.split(' ').filter(|word| word.starts_with('f'));
+            let reply = leader.line(command);
+            let words = reply.split(' ').filter(|word| word.starts_with('f'));
             words.map(ToString::to_string).collect()
         };
         for (command, number, differ) in [
@@ -179,8 +179,8 @@ fn a_large_hash_answers_like_a_small_one() {
     let mut cursor = "0".to_string();
     let mut found = Vec::new();
     loop {
-        let answer = leader.line(&format!("HSCAN h {cursor} COUNT 20 NOVALUES"));
-        let mut words = answer.split(' ').skip(2);
+        let reply = leader.line(&format!("HSCAN h {cursor} COUNT 20 NOVALUES"));
+        let mut words = reply.split(' ').skip(2);
         cursor = words.next().expect("there is a cursor").to_string();
         found.extend(words.filter(|word| word.starts_with('f')).map(ToString::to_string));
         if cursor == "0" {

@@ -1,4 +1,4 @@
-//! Estimates. The answers and the bytes are those of Redis 8.
+//! Estimates. The replies and the bytes are those of Redis 8.
 
 use super::*;
 

@@ -14,9 +14,9 @@ fn compare(line: &str, steps: usize) {
         leader.line("SADD 2 1 2 3 4 300");
         leader.line("ZADD z 5 300 6 x");
         leader.line("MSET w7 -1 w10 5");
-        let answer = leader.raw(&words_of(line));
+        let reply = leader.raw(&words_of(line));
         leader.store.check();
-        (answer, leader.store.digest())
+        (reply, leader.store.digest())
     });
     assert_eq!(of_text, of_numbers, "{line}");
 }

@@ -180,7 +180,7 @@ fn nested(levels: usize) -> String {
 
 #[test]
 fn a_command_beyond_a_limit_changes_nothing() {
-    let [deepest, resp_most] = [128, 24].map(nested);
+    let [deepest, resp_max] = [128, 24].map(nested);
     let name = "n".repeat(40_000);
     let too_deep = "-ERR the document would have more than 128 levels";
     check_story(&format!(
@@ -192,7 +192,7 @@ fn a_command_beyond_a_limit_changes_nothing() {
          JSON.GET d {name} {name}s -> -ERR the paths are longer than 64 KB together
          JSON.DEL d {name}{name} -> -ERR invalid path at offset 65536: it is longer than 64 KB
          JSON.GET d -> $4 [{{}}]
-         JSON.SET d $[0] {resp_most} -> +OK
+         JSON.SET d $[0] {resp_max} -> +OK
          JSON.RESP d -> -ERR JSON.RESP returns at most 24 levels: use JSON.GET
          JSON.RESP d [0] -> {}*1 +[
          JSON.SET d $ {deepest} -> +OK

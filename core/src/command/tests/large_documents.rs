@@ -3,7 +3,7 @@
 use super::*;
 use crate::ids::Key;
 use crate::placement::KeyspaceSet;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::{Catalog, DocumentText, Hashing, StoredDefinition, Upkeep};
 
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"d" };
@@ -26,12 +26,12 @@ fn document(members: u64) -> String {
     format!(r#"{{"n":0,"s":"words","v":[1,2],"list":[{list}0],"map":{{{map}"z":{{}}}}}}"#)
 }
 
-fn command(chance: &mut Chance) -> String {
-    let index = chance.up_to(60).cast_signed() - 30;
-    let most = [3, 500][chance.up_to(1) as usize];
-    let name = format!("k{}", chance.up_to(most));
-    match chance.up_to(24) {
-        0 => format!("JSON.SET d $ {}", document([2, 30, 400][chance.up_to(2) as usize])),
+fn command(rng: &mut Rng) -> String {
+    let index = rng.up_to(60).cast_signed() - 30;
+    let max = [3, 500][rng.up_to(1) as usize];
+    let name = format!("k{}", rng.up_to(max));
+    match rng.up_to(24) {
+        0 => format!("JSON.SET d $ {}", document([2, 30, 400][rng.up_to(2) as usize])),
         1 | 2 => format!("JSON.SET d $.map.{name} {index}"),
         3 => format!(r#"JSON.SET d $.map.{name} {{"x":"tag{index}"}}"#),
         4 => format!("JSON.DEL d $.map.{name}"),
@@ -46,7 +46,7 @@ fn command(chance: &mut Chance) -> String {
         13 => format!("JSON.MSET d $.v[0] {index} d $.other {} d $.other.n 5", document(9)),
         14 => format!("JSON.DEL d $.list[?(@<{index})]"),
         15 => "JSON.CLEAR d $.other.*".into(),
-        16 => format!("JSON.SET d $.n {}", [r#""wrong""#, "1", "2"][chance.up_to(2) as usize]),
+        16 => format!("JSON.SET d $.n {}", [r#""wrong""#, "1", "2"][rng.up_to(2) as usize]),
         17 => format!("JSON.GET d INDENT _ $.map.{name} $.list[{index}] $.other"),
         18 => format!("JSON.ARRINDEX d $.list 7 {index}"),
         19 => "JSON.OBJKEYS d $.map".into(),
@@ -75,19 +75,16 @@ fn is_tree(store: &Store) -> bool {
 }
 
 #[test]
-fn the_pieces_decide_no_reply_and_no_digest() {
+fn the_chunks_decide_no_reply_and_no_digest() {
     let mut trees = 0;
     for seed in 0..12 {
-        let chance = &mut Chance::new(Seed::from_number(seed), 0);
+        let rng = &mut Rng::new(Seed::from_number(seed), 0);
         let mut plain = leader_with(1 << 20, 4096);
         let mut cut = [16, 200, 4096].map(|page| leader_with(PACKED, page));
         for round in 0..150 {
-            let line = if round == 0 {
-                format!("JSON.SET d $ {}", document(400))
-            } else {
-                command(chance)
-            };
-            let level = if chance.chance(1, 5) { Level::RELEASE_0_7 } else { Level::RELEASE_0_8 };
+            let line =
+                if round == 0 { format!("JSON.SET d $ {}", document(400)) } else { command(rng) };
+            let level = if rng.chance(1, 5) { Level::RELEASE_0_7 } else { Level::RELEASE_0_8 };
             plain.level = level;
             let wanted = plain.line(&line);
             for leader in &mut cut {
@@ -95,7 +92,7 @@ fn the_pieces_decide_no_reply_and_no_digest() {
                 assert!(leader.line(&line) == wanted, "seed {seed}: {line}");
                 assert!(leader.store.get(KEY) == plain.store.get(KEY), "seed {seed}: {line}");
             }
-            if chance.chance(1, 10) {
+            if rng.chance(1, 10) {
                 cut[1].store = reloaded(&mut cut[0].store, 200);
                 cut[1].store.check();
             }
@@ -110,14 +107,14 @@ fn the_pieces_decide_no_reply_and_no_digest() {
 #[test]
 fn an_index_that_skips_unchanged_fields_equals_a_fresh_one() {
     for seed in 0..12 {
-        let chance = &mut Chance::new(Seed::from_number(seed), 0);
+        let rng = &mut Rng::new(Seed::from_number(seed), 0);
         let mut leader = leader_with(PACKED, [16, 200][seed as usize % 2]);
         let mut catalog = Catalog::default();
         catalog.add(StoredDefinition::new(INDEX.split_whitespace().map(str::as_bytes)));
         catalog.save(&mut leader.store, Version(0));
         leader.line(&format!("JSON.SET d $ {}", document(30)));
         for _ in 0..150 {
-            let line = command(chance);
+            let line = command(rng);
             leader.line(&line);
             leader.store.keep_indexes(AT_ONCE);
             assert_eq!(leader.store.audit_indexes(), Ok(1), "seed {seed}: {line}");
@@ -132,7 +129,7 @@ fn an_earlier_write_gives_a_document_the_hash_of_such_a_list() {
     leader.line(&format!("JSON.SET d $ {}", document(1_000)));
     for (level, hashing) in [
         (Level::RELEASE_0_7, Hashing::Whole),
-        (Level::RELEASE_0_8, Hashing::Pieces),
+        (Level::RELEASE_0_8, Hashing::Chunks),
         (Level::RELEASE_0_7, Hashing::Whole),
     ] {
         leader.level = level;

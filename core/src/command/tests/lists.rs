@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{Leader, check_in, check_story};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 
 const WRONG_TYPE: &str = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
@@ -120,10 +120,8 @@ fn equal_elements_are_found_and_removed() {
     );
     let mut leader = Leader::new();
     assert!(leader.line("LPOS l c RANK 0").starts_with("-ERR RANK can't be zero: use 1 to start"));
-    let least = leader.line(&format!("LPOS l c RANK {}", i64::MIN));
-    assert!(
-        least.starts_with("-ERR value is out of range, value must between -9223372036854775807")
-    );
+    let min = leader.line(&format!("LPOS l c RANK {}", i64::MIN));
+    assert!(min.starts_with("-ERR value is out of range, value must between -9223372036854775807"));
 }
 
 #[test]
@@ -188,7 +186,7 @@ fn other_values_are_no_lists() {
     check_in(&mut leader, "RPOPLPUSH nothing k -> $-1\nLRANGE l 0 -1 -> *1 $1 a\nGET k -> $1 v");
 }
 
-/// Applies a line to the model. Returns its answer.
+/// Applies a line to the model. Returns its reply.
 fn expected(words: &[&str], list: &mut Vec<String>) -> String {
     let array = |elements: &[String]| {
         let bulks = elements.iter().map(|element| format!(" ${} {element}", element.len()));
@@ -241,12 +239,12 @@ fn expected(words: &[&str], list: &mut Vec<String>) -> String {
 
 #[test]
 fn long_lists_do_what_short_ones_do() {
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     let mut leader = Leader::new();
     let mut list = Vec::new();
     let mut longest = 0;
     for step in 0..3000 {
-        let mut number = |most: u64| chance.up_to(most).to_string();
+        let mut number = |max: u64| rng.up_to(max).to_string();
         let start = number(9);
         let count = number(20);
         let end = number(2000);
@@ -263,9 +261,9 @@ fn long_lists_do_what_short_ones_do() {
             "10" => vec!["LTRIM", "l", &start, &end],
             _ => vec!["LRANGE", "l", &start, &end],
         };
-        let answer = expected(&words, &mut list);
+        let reply = expected(&words, &mut list);
         let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        assert_eq!(leader.run(&parts), answer, "step {step}: {words:?}");
+        assert_eq!(leader.run(&parts), reply, "step {step}: {words:?}");
         leader.store.check();
         longest = longest.max(list.len());
     }

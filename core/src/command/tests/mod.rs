@@ -111,11 +111,11 @@ impl Leader {
     }
 
     fn run(&mut self, parts: &[&[u8]]) -> String {
-        let answer = self.raw(parts);
-        String::from_utf8_lossy(&answer).trim_end().replace("\r\n", " ")
+        let reply = self.raw(parts);
+        String::from_utf8_lossy(&reply).trim_end().replace("\r\n", " ")
     }
 
-    /// The answer as it is sent.
+    /// The reply as it is sent.
     fn raw(&mut self, parts: &[&[u8]]) -> Vec<u8> {
         let mut buffer = ArgsBuffer::default();
         let mut bytes = Vec::new();
@@ -144,7 +144,7 @@ impl Leader {
             let clock = WallTime(self.clock);
             let found = &self.found;
             let steps = self.steps;
-            let reading = Reading { log, clock, chance: 5, found, steps };
+            let reading = Reading { log, clock, seed: 5, found, steps };
             let before = found.get();
             let outcome = read(spec, self.keyspace, &args, reading, &self.store, &mut reply);
             assert!(outcome == Outcome::Done || out.is_empty(), "it answers nothing yet");
@@ -179,8 +179,8 @@ fn words_of(line: &str) -> Vec<&[u8]> {
 fn check_in(leader: &mut Leader, story: &str) {
     let mut mirror = Mirror::new();
     for line in story.lines().map(str::trim).filter(|line| !line.is_empty()) {
-        let (command, answer) = line.split_once(" -> ").expect("a command and its answer");
-        assert_eq!(mirror.run(leader, &words_of(command)), answer, "{command}");
+        let (command, reply) = line.split_once(" -> ").expect("a command and its answer");
+        assert_eq!(mirror.run(leader, &words_of(command)), reply, "{command}");
         leader.store.check();
     }
 }
@@ -369,7 +369,7 @@ fn deadlines_stay_or_go_with_the_value() {
 #[test]
 fn expired_keys_are_invisible() {
     let write = "SET k 5 PX 100 -> +OK\nSET other v -> +OK";
-    for (command, answer) in [
+    for (command, reply) in [
         ("GET k", "$-1"),
         ("INCR k", ":1"),
         ("INCRBYFLOAT k 1", "$1 1"),
@@ -403,7 +403,7 @@ fn expired_keys_are_invisible() {
         let mut leader = Leader::new();
         check_in(&mut leader, write);
         let mut leader = leader.at(1100);
-        assert_eq!(leader.line(command), answer, "{command}");
+        assert_eq!(leader.line(command), reply, "{command}");
         leader.store.check();
         // A new key has no deadline.
         assert!(["-2", "-1"].map(|left| format!(":{left}")).contains(&leader.line("TTL k")));
@@ -454,8 +454,8 @@ fn scans() {
     let mut seen = Vec::new();
     let mut calls = 0;
     loop {
-        let answer = leader.line(&format!("SCAN {cursor} COUNT 7 MATCH key:*"));
-        let words: Vec<&str> = answer.split(' ').collect();
+        let reply = leader.line(&format!("SCAN {cursor} COUNT 7 MATCH key:*"));
+        let words: Vec<&str> = reply.split(' ').collect();
         cursor = words[2].to_string();
         let names = words[4..].iter().skip(1).step_by(2);
         seen.extend(names.map(ToString::to_string));

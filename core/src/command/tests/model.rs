@@ -11,7 +11,7 @@ use crate::command::tests::Leader;
 use crate::command::tests::carry_out;
 use crate::command::tests::eventual::Mirror;
 use crate::command::{Applying, encode_expire};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::{Store, Version};
 use crate::time::WallTime;
 
@@ -172,17 +172,17 @@ impl Model {
     }
 }
 
-fn command(chance: &mut Chance) -> Vec<String> {
-    let mut key = || format!("k{}", chance.up_to(40));
+fn command(rng: &mut Rng) -> Vec<String> {
+    let mut key = || format!("k{}", rng.up_to(40));
     let one = key();
     let two = key();
-    let value = match chance.up_to(9) {
-        0..=3 => (chance.up_to(2000).cast_signed() - 1000).to_string(),
-        4..=8 => "v".repeat(chance.between(1, 60) as usize),
-        _ => "w".repeat(chance.between(4000, 6000) as usize),
+    let value = match rng.up_to(9) {
+        0..=3 => (rng.up_to(2000).cast_signed() - 1000).to_string(),
+        4..=8 => "v".repeat(rng.between(1, 60) as usize),
+        _ => "w".repeat(rng.between(4000, 6000) as usize),
     };
-    let span = chance.between(1, 300).to_string();
-    let words: Vec<&str> = match chance.up_to(40) {
+    let span = rng.between(1, 300).to_string();
+    let words: Vec<&str> = match rng.up_to(40) {
         0..=4 => vec!["GET", &one],
         5..=9 => vec!["SET", &one, &value],
         10..=12 => vec!["SET", &one, &value, "PX", &span],
@@ -202,7 +202,7 @@ fn command(chance: &mut Chance) -> Vec<String> {
         37 => vec!["PERSIST", &one],
         38 => vec!["PTTL", &one],
         39 => vec!["DBSIZE", ""],
-        _ if chance.chance(1, 10) => vec!["FLUSHDB", ""],
+        _ if rng.chance(1, 10) => vec!["FLUSHDB", ""],
         _ => vec!["PEXPIRE", &one, "-5"],
     };
     words.into_iter().map(ToString::to_string).collect()
@@ -217,8 +217,8 @@ fn follow(leader: &Leader, replica: &mut Store, steps: usize) {
     carry_out(&leader.op, Applying { now, version, steps, visited }, replica);
 }
 
-fn reload(leader: &mut Leader, chance: &mut Chance) -> Store {
-    let mut copy = Store::with_segments_of(7, chance.between(1, 30) as usize);
+fn reload(leader: &mut Leader, rng: &mut Rng) -> Store {
+    let mut copy = Store::with_segments_of(7, rng.between(1, 30) as usize);
     loop {
         let mut chunk = Vec::new();
         let done = leader.store.snapshot_chunk(&mut chunk, 500);
@@ -230,18 +230,18 @@ fn reload(leader: &mut Leader, chance: &mut Chance) -> Store {
 }
 
 /// Runs random commands at a leader and at a replica, with snapshots, reloads and expiry in
-/// between. `next` gets the time of the log, and returns a command and the right answer.
-pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<String>, String)) {
-    let mut chance = Chance::new(Seed::from_number(seed), 0);
+/// between. `next` gets the time of the log, and returns a command and the right reply.
+pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Rng, u64) -> (Vec<String>, String)) {
+    let mut rng = Rng::new(Seed::from_number(seed), 0);
     let mut leader = Leader::new();
     let mut replica = Store::with_segments_of(7, 1000);
     let mut mirror = Mirror::new();
     for step in 0..4000 {
         leader = {
-            let now = leader.log + chance.up_to(5);
+            let now = leader.log + rng.up_to(5);
             leader.at(now)
         };
-        let (mut words, expected) = next(&mut chance, leader.log);
+        let (mut words, expected) = next(&mut rng, leader.log);
         words.retain(|word| !word.is_empty());
         let parts: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
         leader.op.clear();
@@ -251,12 +251,12 @@ pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<Str
             "seed {seed}, step {step}: {words:?}"
         );
         if !leader.op.is_empty() {
-            follow(&leader, &mut replica, chance.up_to(9) as usize);
+            follow(&leader, &mut replica, rng.up_to(9) as usize);
         }
-        if chance.chance(1, 20) {
+        if rng.chance(1, 20) {
             leader.op.clear();
-            encode_expire(chance.between(1, 5) as u32, &mut leader.op);
-            follow(&leader, &mut replica, chance.up_to(9) as usize);
+            encode_expire(rng.between(1, 5) as u32, &mut leader.op);
+            follow(&leader, &mut replica, rng.up_to(9) as usize);
             let now = WallTime(leader.log);
             let version = Version(leader.version);
             let steps = usize::MAX;
@@ -264,9 +264,9 @@ pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<Str
             let applying = Applying { now, version, steps, visited };
             carry_out(&leader.op, applying, &mut leader.store);
         }
-        if chance.chance(1, 100) && !leader.store.snapshot_in_progress() {
+        if rng.chance(1, 100) && !leader.store.snapshot_in_progress() {
             leader.store.begin_snapshot(Version(leader.version));
-            replica = reload(&mut leader, &mut chance);
+            replica = reload(&mut leader, &mut rng);
         }
         assert_eq!(leader.store.digest(), replica.digest(), "seed {seed}, step {step}");
         if step % 100 == 0 {
@@ -280,9 +280,9 @@ pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<Str
 fn random_commands_do_what_the_model_does() {
     for seed in 1..=3 {
         let mut model = Model::default();
-        play(seed, |chance, now| {
+        play(seed, |rng, now| {
             model.tick(now);
-            let words = command(chance);
+            let words = command(rng);
             let expected = model.run(&words.iter().map(String::as_str).collect::<Vec<_>>());
             (words, expected)
         });

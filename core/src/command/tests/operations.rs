@@ -8,7 +8,7 @@ use core::cell::Cell;
 use crate::command::tests::Leader;
 use crate::command::{Applying, apply, encode_expire, resolve, verify, written};
 use crate::resp::{ArgsBuffer, Reply};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::{Store, Version};
 use crate::time::WallTime;
 
@@ -85,7 +85,7 @@ fn writes_name_the_keys_that_they_change() {
 
 #[test]
 fn damaged_operations_do_no_harm() {
-    let mut chance = Chance::new(Seed::from_number(3), 0);
+    let mut rng = Rng::new(Seed::from_number(3), 0);
     let mut store = Store::with_segments_of(1, 2);
     let mut buffer = ArgsBuffer::default();
     let mut step = 0;
@@ -96,9 +96,9 @@ fn damaged_operations_do_no_harm() {
         assert!(verify(&longer).is_err(), "a part of an argument may not follow");
         for _ in 0..300 {
             let mut bytes = operation.clone();
-            for _ in 0..=chance.up_to(2) {
-                let at = chance.up_to(bytes.len() as u64 - 1) as usize;
-                bytes[at] = chance.bits() as u8;
+            for _ in 0..=rng.up_to(2) {
+                let at = rng.up_to(bytes.len() as u64 - 1) as usize;
+                bytes[at] = rng.bits() as u8;
             }
             step += 1;
             let applying = Applying {

@@ -158,8 +158,8 @@ fn another_type_is_refused_before_anything_changes() {
 }
 
 /// The elements of an array.
-fn elements(answer: &str) -> Vec<u32> {
-    let numbers = answer.split(' ').filter(|word| !word.starts_with(['*', '$']));
+fn elements(reply: &str) -> Vec<u32> {
+    let numbers = reply.split(' ').filter(|word| !word.starts_with(['*', '$']));
     numbers.map(|word| word.parse().expect("the test adds numbers")).collect()
 }
 

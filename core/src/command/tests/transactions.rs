@@ -6,12 +6,12 @@ use crate::command::transaction::Transaction;
 use crate::resp::{Value, decode};
 
 impl Leader {
-    /// Watches keys as a session does: the answer of WATCH becomes part of EXEC.
+    /// Watches keys as a session does: the reply of WATCH becomes part of EXEC.
     fn watch(&mut self, line: &str) -> Collected {
         let mut collected = Collected::default();
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let answer = self.raw(&words);
-        let Ok(Some((Value::Array(mut words), _))) = decode(&answer) else { panic!("{answer:?}") };
+        let reply = self.raw(&words);
+        let Ok(Some((Value::Array(mut words), _))) = decode(&reply) else { panic!("{reply:?}") };
         while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next())
         {
             collected.watch(state, name);
@@ -62,7 +62,7 @@ fn a_claim_in_a_transaction_of_an_earlier_release_still_fails() {
 #[test]
 fn all_commands_run_and_errors_stay_in_their_places() {
     let mut leader = Leader::new();
-    let answer = leader.exec(
+    let reply = leader.exec(
         Collected::default(),
         "SET a 1
          INCR a
@@ -81,19 +81,19 @@ fn all_commands_run_and_errors_stay_in_their_places() {
     let wanted = "*13 +OK :2 -ERR syntax error $1 2 +OK \
                   -ERR wrong number of arguments for 'mset' command :1 *2 $1 2 $1 x *1 $1 b :2 +OK \
                   :0 $1 7";
-    assert_eq!(answer, wanted);
+    assert_eq!(reply, wanted);
     leader.store.check();
 }
 
 #[test]
 fn a_transaction_may_take_long() {
-    let mut answers = Vec::new();
+    let mut replies = Vec::new();
     for long in [false, true] {
         let mut leader = if long { Leader::with_long_commands() } else { Leader::new() };
         leader.line("RPUSH l 3 1 2");
         leader.line("SET gone 1");
         let watched = leader.watch("WATCH l other");
-        let answer = leader.exec(
+        let reply = leader.exec(
             watched,
             "RPUSH l 4
              DEL gone
@@ -104,12 +104,12 @@ fn a_transaction_may_take_long() {
              3:LPOP copy
              LINDEX l 9",
         );
-        answers.push((answer, leader.line("EXISTS l sorted gone"), leader.store.digest()));
+        replies.push((reply, leader.line("EXISTS l sorted gone"), leader.store.digest()));
         leader.store.check();
     }
     let wanted = "*8 :4 :1 :4 :1 *4 $1 1 $1 2 $1 3 $1 4 :0 $1 1 $-1";
-    assert_eq!((&answers[0].0[..], &answers[0].1[..]), (wanted, ":2"));
-    assert_eq!(answers[0], answers[1], "it has the same effect on another thread");
+    assert_eq!((&replies[0].0[..], &replies[0].1[..]), (wanted, ":2"));
+    assert_eq!(replies[0], replies[1], "it has the same effect on another thread");
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn a_watched_key_that_changes_stops_everything() {
         leader.line("SET a 1");
         let watched = leader.watch("WATCH a missing");
         leader.line(between);
-        let answer = leader.exec(watched, "SET done 1\nGET done");
-        assert_eq!(answer, if runs { "*2 +OK $1 1" } else { "*-1" }, "{between}");
+        let reply = leader.exec(watched, "SET done 1\nGET done");
+        assert_eq!(reply, if runs { "*2 +OK $1 1" } else { "*-1" }, "{between}");
         assert_eq!(leader.line("EXISTS done"), if runs { ":1" } else { ":0" }, "{between}");
     }
 }

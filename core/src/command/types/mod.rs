@@ -1,9 +1,25 @@
-//! The types that Redis has as modules. Each is a row here, and a folder with its commands.
+//! The commands of each data type.
 //!
-//! Snapshots, backups and DUMP hold such a value as one byte string, its *text*. Code that handles
-//! keys of every type asks the row for the rest.
+//! A type that Redis has as a module also has a row here. Snapshots, backups and DUMP hold such a
+//! value as one byte string, its *text*. Code that handles keys of every type asks the row for the
+//! rest.
 
+pub(super) mod bitmaps;
+pub(super) mod comparisons;
+pub(super) mod field_expiry;
+pub(super) mod field_values;
+pub(super) mod hashes;
+pub(super) mod hyperloglog;
 pub(super) mod json;
+pub(super) mod lists;
+pub(super) mod numbers;
+pub(super) mod set_operations;
+pub(super) mod sets;
+pub(super) mod sorted_sets;
+pub(super) mod stream_payload;
+pub(super) mod streams;
+pub(super) mod strings;
+pub(super) mod substrings;
 
 use alloc::vec::Vec;
 
@@ -25,7 +41,7 @@ pub struct ModuleType {
     /// The encoding in which RDB files and DUMP hold the text, as one string.
     pub id: ModuleId,
     /// The size of the longest text.
-    pub(crate) most_bytes: usize,
+    pub(crate) max_bytes: usize,
     /// The command that returns the text of a key. HTTP and lines show that text as JSON.
     pub reads: &'static str,
     /// Checks a text of unknown origin, and appends it in the form that the store has.

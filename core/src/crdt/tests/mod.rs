@@ -1,4 +1,4 @@
-//! Replicas without a log or a network. The tests carry batches and pieces by hand.
+//! Replicas without a log or a network. The tests carry batches and chunks by hand.
 
 mod model;
 mod pairs;
@@ -21,7 +21,7 @@ use crate::time::Span;
 const START: u64 = 1_000_000;
 const GRACE_MS: u64 = 300;
 
-/// Small limits, so that few keys make trees, purges and many pieces.
+/// Small limits, so that few keys make trees, purges and many chunks.
 fn tight() -> EngineConfig {
     let mut config = roomy();
     let limits = &mut config.limits;
@@ -78,7 +78,7 @@ impl Replica {
         Self { crdt, config, now: START, keyspace: Keyspace(0), steps: usize::MAX, log: Vec::new() }
     }
 
-    /// Runs a command, and returns its answer in one line.
+    /// Runs a command, and returns its reply in one line.
     fn run(&mut self, line: &str) -> String {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut buffer = ArgsBuffer::default();
@@ -95,7 +95,7 @@ impl Replica {
         if !spec.has(WRITE) && spec.scope != Scope::Exec {
             let found = &Cell::new(Found::default());
             let steps = usize::MAX;
-            let reading = Reading { log: now, clock: now, chance: 5, found, steps };
+            let reading = Reading { log: now, clock: now, seed: 5, found, steps };
             let outcome = read(spec, self.keyspace, args, reading, self.crdt.view(), reply);
             assert_eq!(outcome, Outcome::Done);
         } else if let Err(refusal) = check(spec, args) {
@@ -107,14 +107,14 @@ impl Replica {
         String::from_utf8_lossy(&out).trim_end().replace("\r\n", " ")
     }
 
-    /// Runs commands that `; ` separates, one a millisecond. Returns the last answer.
+    /// Runs commands that `; ` separates, one a millisecond. Returns the last reply.
     fn play(&mut self, lines: &str) -> String {
         let run = |line| {
             self.now += 1;
             self.run(line)
         };
-        let answers: Vec<_> = lines.split("; ").filter(|line| !line.is_empty()).map(run).collect();
-        answers.last().cloned().unwrap_or_default()
+        let replies: Vec<_> = lines.split("; ").filter(|line| !line.is_empty()).map(run).collect();
+        replies.last().cloned().unwrap_or_default()
     }
 
     /// Closes the open batch, and logs its parts.
@@ -137,9 +137,9 @@ impl Replica {
         peer.crdt.finish_work();
     }
 
-    fn take_piece(&mut self, at: Position, piece: &[u8], summary: &Seen) -> Option<Taken> {
+    fn take_chunk(&mut self, at: Position, chunk: &[u8], summary: &Seen) -> Option<Taken> {
         let mut entry = Vec::new();
-        let taken = self.crdt.take_piece(&at, piece, summary, &mut entry).expect("a sound piece");
+        let taken = self.crdt.take_chunk(&at, chunk, summary, &mut entry).expect("a sound piece");
         self.log.extend((!entry.is_empty()).then_some(entry));
         taken
     }
@@ -158,24 +158,24 @@ impl Replica {
         let mut bytes = 0;
         while let Some(at) = next {
             let mut ask = Vec::new();
-            let mut piece = Vec::new();
+            let mut chunk = Vec::new();
             self.crdt.ask(&at, &mut ask);
-            source.crdt.piece(&ask, self.config.limits.chunk_bytes, &mut piece).expect("sound");
-            next = self.take_piece(at, &piece, summary).expect("the piece fits").next;
+            source.crdt.chunk(&ask, self.config.limits.chunk_bytes, &mut chunk).expect("sound");
+            next = self.take_chunk(at, &chunk, summary).expect("the piece fits").next;
             trips += 1;
-            bytes = bytes + ask.len() + piece.len();
+            bytes = bytes + ask.len() + chunk.len();
         }
         self.merge(summary);
         self.crdt.finish_work();
         (trips, bytes)
     }
 
-    fn sweep(&mut self, settled: u64, peers: &[&Seen], most_tombstones: u64) -> Swept {
+    fn sweep(&mut self, settled: u64, peers: &[&Seen], max_tombstones: u64) -> Swept {
         let now = WallTime(self.now);
         let settled = WallTime(settled);
         let grace = Span::millis(GRACE_MS);
         let steps = 1000;
-        self.crdt.sweep(Sweep { now, settled, grace, seen_by_peers: peers, most_tombstones, steps })
+        self.crdt.sweep(Sweep { now, settled, grace, seen_by_peers: peers, max_tombstones, steps })
     }
 
     fn snapshot(&mut self) -> Vec<Vec<u8>> {

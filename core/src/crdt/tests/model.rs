@@ -1,4 +1,4 @@
-//! Random histories. Replicas run commands, sweep and restart, while batches and pieces are lost,
+//! Random histories. Replicas run commands, sweep and restart, while batches and chunks are lost,
 //! repeated and reordered. Then the faults end, and all replicas must be equal.
 
 use alloc::collections::BTreeSet;
@@ -48,8 +48,8 @@ struct Comparison {
     actor: Actor,
     summary: Seen,
     at: Position,
-    /// Pieces on their way.
-    pieces: Vec<Vec<u8>>,
+    /// Chunks on their way.
+    chunks: Vec<Vec<u8>>,
 }
 
 struct Node {
@@ -147,7 +147,7 @@ impl World {
             view.part(all.iter().map(|(keyspace, name)| Key { keyspace: *keyspace, name }));
         let mut operation = Vec::new();
         let mut wanted = Vec::new();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         encode(spec, keyspace, &args, &mut operation);
         let version = Version(u64::MAX);
         let steps = usize::MAX;
@@ -163,9 +163,9 @@ impl World {
             keyspace,
             &args,
             writing,
-            &mut Reply::new(&mut answer, Proto::Resp2),
+            &mut Reply::new(&mut response, Proto::Resp2),
         );
-        assert_eq!(answer, wanted);
+        assert_eq!(response, wanted);
         assert_eq!(keys_in(replica.crdt.view(), now.0), keys_in(&plain, now.0));
     }
 
@@ -202,25 +202,25 @@ impl World {
             crdt.finish_work();
             let actor = crdt.actor();
             let summary = crdt.seen().clone();
-            let pieces = Vec::new();
+            let chunks = Vec::new();
             self.nodes[at].comparison =
-                Some(Comparison { source, actor, summary, at: Position::default(), pieces });
+                Some(Comparison { source, actor, summary, at: Position::default(), chunks });
             return;
         };
-        if comparison.pieces.is_empty() || self.below(4) == 0 {
+        if comparison.chunks.is_empty() || self.below(4) == 0 {
             let mut ask = Vec::new();
-            let most = 1 + self.below(400);
+            let max = 1 + self.below(400);
             self.nodes[at].replica.crdt.ask(&comparison.at, &mut ask);
             let source = &mut self.nodes[comparison.source].replica.crdt;
             if source.actor() != comparison.actor {
                 return;
             }
             source.finish_work();
-            source.piece(&ask, most, comparison.pieces.push_mut(Vec::new())).expect("sound");
+            source.chunk(&ask, max, comparison.chunks.push_mut(Vec::new())).expect("sound");
         } else {
-            let piece = comparison.pieces.remove(self.below(comparison.pieces.len()));
+            let chunk = comparison.chunks.remove(self.below(comparison.chunks.len()));
             let replica = &mut self.nodes[at].replica;
-            match replica.take_piece(comparison.at, &piece, &comparison.summary) {
+            match replica.take_chunk(comparison.at, &chunk, &comparison.summary) {
                 Some(Taken { next: None, .. }) => return replica.merge(&comparison.summary),
                 Some(Taken { next: Some(next), .. }) => comparison.at = next,
                 None => {}
@@ -272,9 +272,9 @@ impl World {
             9..24 if !self.wire.is_empty() => self.deliver_batch(),
             24 => {
                 // Most sweeps here are early ones: they know nothing about the peers.
-                let most = self.below(4) as u64;
+                let max = self.below(4) as u64;
                 let replica = &mut self.nodes[at].replica;
-                replica.sweep(replica.now, &[], most);
+                replica.sweep(replica.now, &[], max);
             }
             25 | 26 => self.snapshot(at),
             27 if self.below(3) == 0 => self.restart(at),

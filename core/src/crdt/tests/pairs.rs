@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// What both replicas have before; what one side does; what the other does; a read; its answer if
-/// the first side is earlier; its answer if the second side is. Times are absolute.
+/// What both replicas have before; what one side does; what the other does; a read; its reply if
+/// the first side is earlier; its reply if the second side is. Times are absolute.
 const ROWS: &[[&str; 6]] = &[
     // The later floor wins.
     ["", "SET k a", "SET k b", "GET k", "$1 b", "$1 a"],
@@ -61,7 +61,7 @@ const EXPIRE_FIELD: &str = "HEXPIREAT k 5000 FIELDS 1 f";
 
 #[test]
 fn concurrent_commands_end_as_the_table_says() {
-    for row @ [before, one, other, read, answers @ ..] in ROWS {
+    for row @ [before, one, other, read, replies @ ..] in ROWS {
         for (late, by_batches) in [(1, true), (1, false), (0, true), (0, false)] {
             let [mut a, mut b, mut c] = [1, 2, 3].map(|actor| Replica::new(actor, &tight()));
             b.play(before);
@@ -85,7 +85,7 @@ fn concurrent_commands_end_as_the_table_says() {
             }
             for replica in [&mut a, &mut b, &mut c] {
                 replica.check();
-                assert_eq!(replica.run(read), answers[1 - late as usize], "{row:?} {by_batches}");
+                assert_eq!(replica.run(read), replies[1 - late as usize], "{row:?} {by_batches}");
             }
             assert_equal(&a.crdt, &b.crdt);
             assert_equal(&a.crdt, &c.crdt);

@@ -275,7 +275,7 @@ fn long_strings_share_their_blocks_with_the_view() {
             let blocks = |store: &Store| {
                 let value = store.get(Key { keyspace: Keyspace(0), name: b"k" });
                 let text = value.expect("it is there").text().expect("a string");
-                text.pieces().map(<[u8]>::as_ptr).collect::<Vec<_>>()
+                text.chunks().map(<[u8]>::as_ptr).collect::<Vec<_>>()
             };
             assert_eq!(blocks(crdt.view()), blocks(crdt.state.shelf.long()));
         }
@@ -360,10 +360,10 @@ fn malformed_bytes_change_nothing_and_others_leave_a_sound_state() {
     let own = receiver.log.len();
     let fresh = || Crdt::load(&tight(), Actor(3), &chunks).expect("sound");
     let mut ask = Vec::new();
-    let mut piece = Vec::new();
+    let mut part = Vec::new();
     let original = fresh();
     original.ask(&start, &mut ask);
-    source.crdt.piece(&ask, usize::MAX, &mut piece).expect("sound");
+    source.crdt.chunk(&ask, usize::MAX, &mut part).expect("sound");
     receiver.learn_from(&source);
     let entries = [&source.log[..], &receiver.log[own..]].concat();
     let mut refused = 0;
@@ -381,13 +381,13 @@ fn malformed_bytes_change_nothing_and_others_leave_a_sound_state() {
     for entry in entries.iter().flat_map(|entry| mutations(entry)) {
         offer(&|crdt| crdt.replay(&entry).is_ok());
     }
-    for piece in mutations(&piece) {
+    for part in mutations(&part) {
         offer(&|crdt| {
-            matches!(crdt.take_piece(&start, &piece, &summary, &mut Vec::new()), Ok(Some(_)))
+            matches!(crdt.take_chunk(&start, &part, &summary, &mut Vec::new()), Ok(Some(_)))
         });
     }
     for ask in mutations(&ask) {
-        offer(&|crdt| crdt.piece(&ask, 100, &mut Vec::new()).is_ok());
+        offer(&|crdt| crdt.chunk(&ask, 100, &mut Vec::new()).is_ok());
     }
     for (at, chunk) in chunks.iter().enumerate() {
         for wrong in mutations(chunk) {
@@ -398,7 +398,7 @@ fn malformed_bytes_change_nothing_and_others_leave_a_sound_state() {
     assert!(refused > 1000, "only {refused} were refused");
     let unknown = |bytes: &[u8]| [&[2], &bytes[1..]].concat();
     assert_eq!(source.crdt.take_batch(&unknown(&entries[0]), None), Err(Malformed));
-    assert_eq!(source.crdt.piece(&unknown(&ask), 100, &mut Vec::new()), Err(Malformed));
+    assert_eq!(source.crdt.chunk(&unknown(&ask), 100, &mut Vec::new()), Err(Malformed));
     let elsewhere = Position::of_range(1);
-    assert_eq!(fresh().take_piece(&elsewhere, &piece, &summary, &mut Vec::new()), Ok(None));
+    assert_eq!(fresh().take_chunk(&elsewhere, &part, &summary, &mut Vec::new()), Ok(None));
 }

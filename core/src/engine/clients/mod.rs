@@ -16,20 +16,17 @@
 //! * `reshard`: changes the number of partitions while clients work.
 
 pub(super) mod admit;
-mod backup;
-mod everywhere;
+pub(super) mod everywhere;
 pub(super) mod memory;
-mod multi;
-mod parked;
-mod pubsub;
-mod reshard;
+pub(super) mod multi;
+pub(super) mod parked;
+pub(super) mod pubsub;
 mod resumed;
 pub(super) mod route;
 mod scripts;
 pub(super) mod server;
 pub(super) mod topology;
 mod tracking;
-pub(super) mod users;
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -41,14 +38,13 @@ use crate::command::{self, Collected, CommandId, Counting, KEYRANGE, Scope, Spec
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
+use crate::engine::backup::Backups;
 use crate::engine::clients::admit::{Checks, Judges, Offered, Stop, Way, read_window};
-use crate::engine::clients::backup::Backups;
 use crate::engine::clients::memory::idle::Idle;
 use crate::engine::clients::memory::report;
 use crate::engine::clients::parked::login::Looked;
 use crate::engine::clients::parked::{ParkedCommands, across, blocking, census, spanning};
 use crate::engine::clients::pubsub::{audience, publishers};
-use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
 use crate::engine::clients::route::{cluster_mode, departed};
 use crate::engine::clients::scripts::Scripts;
@@ -60,9 +56,10 @@ use crate::engine::clients::server::shared_settings::names_shared_setting;
 use crate::engine::clients::server::slowlog::Delays;
 use crate::engine::clients::topology::sentinel::Sentinel;
 use crate::engine::clients::tracking::Tracking;
-use crate::engine::clients::users::Users;
-use crate::engine::clients::users::users_copy::UsersCopy;
 use crate::engine::partitions::Partitions;
+use crate::engine::reshard::Resharding;
+use crate::engine::users::Users;
+use crate::engine::users::users_copy::UsersCopy;
 use crate::ids::ClientId;
 use crate::message::{Agreed, Manner};
 use crate::resp::Args;
@@ -71,7 +68,7 @@ use crate::session::{Kind, UNCOUNTED_READ};
 use crate::time::{Instant, Span};
 
 pub(super) use route::asked::Asked;
-use route::asked::StoredCommand;
+pub(super) use route::asked::StoredCommand;
 
 pub(super) const WATCH: CommandId = command::WATCH;
 const RESET: CommandId = CommandId::named("reset");
@@ -176,7 +173,8 @@ impl Clients {
         self.leave_channels(client, partitions, context);
         self.drop_messages(client, context);
         self.parked.client_gone(client, partitions, context);
-        let state = context.sessions.client(client).filter(|_| context.sessions.room.is_limited());
+        let state =
+            context.sessions.client(client).filter(|_| context.sessions.headroom.is_limited());
         if let Some(state) = state.filter(|it| it.awaits_partition()) {
             self.departed.add_own(state.generation(), context);
         }
@@ -224,7 +222,7 @@ impl Clients {
             cold_path();
             return Admission::Taken;
         };
-        if state.is_held() || !state.has_room(&context.out.replies, &context.config.limits) {
+        if state.is_held() || !state.has_headroom(&context.out.replies, &context.config.limits) {
             cold_path();
             return Admission::Busy;
         }
@@ -275,7 +273,7 @@ impl Clients {
         let is_counted = command.count(context);
         self.calls[spec.id.at()] += u64::from(is_counted);
         let state = context.sessions.client_mut(client).expect("it has just asked");
-        let answers = state.connection.begin(spec, args, context.now);
+        let replies = state.connection.begin(spec, args, context.now);
         let proto = state.connection.proto;
         let ack = state.connection.ack;
         let kind = command.kind();
@@ -294,7 +292,7 @@ impl Clients {
         if agreed.moves && (state.connection.wants_notices() || state.connection.read_only) {
             agreed.moves = self.router.may_redirect(command, agreed.stale, context);
         }
-        let mut ticket = context.sessions.begin(client, !answers, kind, Some(spec.id));
+        let mut ticket = context.sessions.begin(client, !replies, kind, Some(spec.id));
         context.sessions.set_counting(ticket, command.counting);
         if !is_counted && matches!(spec.scope, Scope::Read | Scope::SplitRead(_) | Scope::Scan) {
             ticket.part = UNCOUNTED_READ;
@@ -316,7 +314,7 @@ impl Clients {
         self.start_in_turn(&asked, gathers, partitions, context);
     }
 
-    /// Carries out a command that has its place in the order of answers.
+    /// Carries out a command that has its place in the order of replies.
     #[inline(always)]
     pub(super) fn start(
         &mut self,
@@ -347,7 +345,7 @@ impl Clients {
                 self.ask_for_shared_setting(asked, partitions, context);
             }
             Scope::Connection => {
-                context.sessions.room.take(asked.args.bytes_len());
+                context.sessions.headroom.take(asked.args.bytes_len());
                 if census::is_needed(asked, &self.router, context) {
                     self.parked.census.begin(asked, &self.router, partitions, context);
                 } else {
@@ -417,7 +415,7 @@ pub(super) fn kind_of(spec: &Spec) -> Kind {
     }
 }
 
-/// The answers that a client accepts for this command. Only commands with keys can be redirected,
+/// The replies that a client accepts for this command. Only commands with keys can be redirected,
 /// or answered by another replica. What a client reads while it watches keys must not be older than
 /// their versions. A tracked read must not be older than the last invalidation.
 #[inline(always)]
@@ -443,7 +441,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     }
 }
 
-/// Closes a client once all its commands are answered. A complaint becomes its last answer.
+/// Closes a client once all its commands are answered. A complaint becomes its last reply.
 pub(super) fn end(client: ClientId, complaint: Option<&str>, context: &mut Context<'_>) {
     let Some(state) = context.sessions.client_mut(client) else { return };
     if core::mem::replace(&mut state.closing, true) {

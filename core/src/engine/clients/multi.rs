@@ -1,10 +1,10 @@
 //! Transactions: a session collects their commands, and EXEC sends them as one write.
 //!
-//! WATCH is a read whose answer the engine takes: the keys with their versions. EXEC carries them,
+//! WATCH is a read whose reply the engine takes: the keys with their versions. EXEC carries them,
 //! and they are compared when it is applied.
 //!
 //! Some commands of a transaction use no keys, such as PING and SELECT. They run once the others
-//! are applied, each with a place of its own in the order of answers. The answers leave one behind
+//! are applied, each with a place of its own in the order of replies. The replies leave one behind
 //! the other, so together they are the array that EXEC returns. All commands run that way if their
 //! keys lie in several eventual partitions.
 //!
@@ -12,12 +12,12 @@
 //! checks again: some of them wait for all open commands, and so would wait for its own EXEC.
 
 use crate::command::connection::{
-    CLIENT_REPLY, Connection, MOST_BYTES, TOO_LONG, Transaction, put_denied,
+    CLIENT_REPLY, Connection, MAX_BYTES, TOO_LONG, Transaction, put_denied,
 };
 use crate::command::spec::flag::{NO_AUTH, NO_MULTI};
 use crate::command::{
-    self, Collected, EXEC_RO, Guard, Merge, Retry, SWAPDB, Scope, Spec, answers_most,
-    answers_too_long, home_of_swap, may_cross, may_join, may_join_from_0_8,
+    self, Collected, EXEC_RO, Guard, Merge, Retry, SWAPDB, Scope, Spec, home_of_swap, max_replies,
+    may_cross, may_join, may_join_from_0_8, replies_too_long,
 };
 use crate::context::Context;
 use crate::engine::clients::admit::eventual::{FLUSHALL, level_of};
@@ -47,10 +47,10 @@ const ABORTED_BY_RIGHTS: &str = "EXECABORT Transaction discarded because of: NOP
 const ABORTED_BY_LOGIN: &str = "EXECABORT Transaction discarded because of: NOPERM it logs in as a \
                                 user who may not run all of its later commands";
 
-/// Bytes that the answer to a long read counts while it runs.
+/// Bytes that the reply to a long read counts while it runs.
 const LONG_BYTES: usize = 128 << 10;
-/// Long reads that a transaction may begin under any limit. Their answers may well be short.
-const LEAST_LONG: usize = 8;
+/// Long reads that a transaction may begin under any limit. Their replies may well be short.
+const MIN_LONG: usize = 8;
 
 impl Clients {
     /// Adds a command to the transaction of its client, or refuses it.
@@ -80,7 +80,7 @@ impl Clients {
         transaction.failed |= added.is_err();
         let has_failed = transaction.failed;
         let grown = transaction.memory() - before;
-        context.sessions.room.take(grown);
+        context.sessions.headroom.take(grown);
         if !has_failed && matches!(spec.name, "auth" | "hello") {
             return self.try_queued_login(asked, &Looked::NotYet, partitions, context);
         }
@@ -110,7 +110,7 @@ impl Clients {
             _ if transaction.is_some_and(|transaction| transaction.open) => {
                 "ERR WATCH inside MULTI is not allowed"
             }
-            _ if bytes + args.bytes_len() > MOST_BYTES => TOO_LONG,
+            _ if bytes + args.bytes_len() > MAX_BYTES => TOO_LONG,
             Ok(Some(home)) if known.is_none_or(|known| known == home) => {
                 context.sessions.park(ticket, Parked::Watch);
                 return self.router.ask(home, asked, 0, args, partitions, context);
@@ -299,14 +299,14 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let most = answers_most(context.config.limits.result_bytes);
-        let most_long = (most / LONG_BYTES).max(LEAST_LONG);
+        let max = max_replies(context.config.limits.result_bytes);
+        let max_long = (max / LONG_BYTES).max(MIN_LONG);
         let long = context.counts.long;
         while let Some((other, ticket)) = context.sessions.next_in_exec(id) {
             let running = context.counts.long.saturating_sub(long) as usize;
-            let is_full = client(ticket, context).joined.is_full() || running > most_long;
+            let is_full = client(ticket, context).joined.is_full() || running > max_long;
             if is_full && may_be_left_out(other.spec) {
-                context.reply(ticket, Proto::Resp2, |reply| answers_too_long(most, reply));
+                context.reply(ticket, Proto::Resp2, |reply| replies_too_long(max, reply));
                 continue;
             }
             let mut buffer = ArgsBuffer::default();
@@ -357,7 +357,7 @@ fn crosses(
 fn may_be_left_out(spec: &Spec) -> bool {
     let is_setting = matches!(spec.name, "select" | "readonly" | "readwrite" | "unwatch")
         || spec.name.starts_with("client|") && spec.name != "client|list";
-    spec.only_answers() && !is_setting
+    spec.only_replies() && !is_setting
 }
 
 /// The row by which a client's EXEC runs: that of a read, if its transaction only reads.
@@ -367,7 +367,7 @@ pub(super) fn row_of(exec: &'static Spec, connection: &Connection) -> &'static S
 }
 
 /// Finds the new partition of a client's transaction. Versions of keys mean nothing there.
-pub(super) fn switch(client: &mut Client, ring: &Ring) {
+pub(in crate::engine) fn switch(client: &mut Client, ring: &Ring) {
     if client.parked() == Some(Parked::Watch) {
         client.connection.transaction.get_or_insert_default().outdated = true;
     }
@@ -387,7 +387,10 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     transaction.collected = commands;
 }
 
-pub(super) fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Connection {
+pub(in crate::engine) fn connection<'c>(
+    ticket: Ticket,
+    context: &'c mut Context<'_>,
+) -> &'c mut Connection {
     &mut client(ticket, context).connection
 }
 

@@ -24,8 +24,8 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         if !context.sessions.channels.reports.is_empty() {
-            for (ticket, answer) in core::mem::take(&mut context.sessions.channels.reports) {
-                self.take_script_report(ticket, &answer, partitions, context);
+            for (ticket, reply) in core::mem::take(&mut context.sessions.channels.reports) {
+                self.take_script_report(ticket, &reply, partitions, context);
             }
         }
         if context.sessions.has_caught() {
@@ -67,7 +67,7 @@ impl Clients {
                 Some(Sender::Publisher) => {
                     publishers.take_reply((ticket.sequence, &reply), router, partitions, context);
                 }
-                Some(Sender::Census) => parked.census.take_answer(ticket, &reply),
+                Some(Sender::Census) => parked.census.take_reply(ticket, &reply),
                 Some(Sender::Unanswered) => {}
                 Some(Sender::ReshardPause) => resharding.take_count(ticket, &reply),
                 Some(Sender::Copier(source)) => {

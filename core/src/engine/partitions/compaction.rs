@@ -4,7 +4,7 @@
 use crate::config::Size;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions, stagger};
-use crate::room::{BESIDE_KEYS, Occupancy};
+use crate::headroom::{BESIDE_KEYS, Occupancy};
 
 /// Files of less than this part of the disk are not worth an early snapshot.
 const SMALL_PART: u64 = 4;
@@ -19,17 +19,21 @@ const REPLAY_ITEMS: Size = Size::new(250_000, 100);
 const BYTES_AN_ITEM: u64 = 64;
 
 impl Partitions {
-    /// Keeps the files within the room on the disk.
-    pub(in crate::engine) fn fit_on_disk(&mut self, room: &Occupancy, context: &mut Context<'_>) {
-        self.log_limit = room.log_limit() / u64::from(context.config.engines);
+    /// Keeps the files within the headroom on the disk.
+    pub(in crate::engine) fn fit_on_disk(
+        &mut self,
+        headroom: &Occupancy,
+        context: &mut Context<'_>,
+    ) {
+        self.log_limit = headroom.log_limit() / u64::from(context.config.engines);
         let with_large_writes = self.iter().filter(|partition| {
             partition.replica.as_ref().is_some_and(|it| it.operation_bytes() >= LARGE_WRITE)
         });
         self.cheap_log = LOG_TO_KEYS * with_large_writes.map(Partition::data).sum::<u64>();
-        self.fit_kept_files(room, context);
+        self.fit_kept_files(headroom, context);
         self.stagger.review(self.iter().map(Partition::data).sum(), context);
-        self.replace_outdated_snapshot(room, context);
-        if context.books.budget().process().is_some() && !context.wal.has_snapshot_under_way() {
+        self.replace_outdated_snapshot(headroom, context);
+        if context.accounts.budget().process().is_some() && !context.wal.has_snapshot_under_way() {
             self.shorten_replay(context);
         }
     }
@@ -41,28 +45,30 @@ impl Partitions {
             let items = partition.replica.as_ref()?.snapshot.replay_items;
             Some((items.checked_sub(partition.data() / BYTES_AN_ITEM)?, partition.id))
         };
-        let most = REPLAY_ITEMS.within(&context.config.limits) as u64;
+        let max = REPLAY_ITEMS.within(&context.config.limits) as u64;
         let items: u64 = self.iter().filter_map(excess).map(|(items, _)| items).sum();
-        if items > most {
+        if items > max {
             let (_, id) = self.iter().filter_map(excess).max().expect("the sum has a term");
-            self.begin_snapshot(id, items > stagger::urgent_at(most), context);
+            self.begin_snapshot(id, items > stagger::urgent_at(max), context);
         }
     }
 
     /// Begins a snapshot of a partition that has lost many keys since its last one. Deletions write
     /// little log, so the length of the log would not ask for it.
-    fn replace_outdated_snapshot(&mut self, room: &Occupancy, context: &mut Context<'_>) {
-        if room.used.files() < room.disk / SMALL_PART || context.wal.has_snapshot_under_way() {
+    fn replace_outdated_snapshot(&mut self, headroom: &Occupancy, context: &mut Context<'_>) {
+        if headroom.used.files() < headroom.disk / SMALL_PART
+            || context.wal.has_snapshot_under_way()
+        {
             return;
         }
         let is_outdated = |partition: &&Partition| {
             let data = partition.data();
-            let worthwhile = if room.needs_compaction() { data } else { 2 * data };
+            let worthwhile = if headroom.needs_compaction() { data } else { 2 * data };
             context.wal.snapshot_bytes_of(partition.id) > worthwhile + BESIDE_KEYS
         };
         let smallest = self.iter().filter(is_outdated).min_by_key(|partition| partition.data());
         if let Some(id) = smallest.map(|partition| partition.id) {
-            self.begin_snapshot(id, room.needs_compaction(), context);
+            self.begin_snapshot(id, headroom.needs_compaction(), context);
         }
     }
 }

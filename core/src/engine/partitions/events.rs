@@ -22,7 +22,7 @@ impl Partition {
     }
 
     /// A node that was silent is heard again. Commands on their way to it may have been lost
-    /// meanwhile, or their answers.
+    /// meanwhile, or their replies.
     pub(in crate::engine) fn peer_heard(
         &mut self,
         node: NodeId,

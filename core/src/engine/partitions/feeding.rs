@@ -3,10 +3,10 @@
 
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
+use crate::headroom::Occupancy;
 use crate::outputs::ReadToken;
-use crate::room::Occupancy;
 use crate::time::Instant;
-use crate::wal::{Block, KeptRoom, Needs};
+use crate::wal::{Block, KeptHeadroom, Needs};
 
 /// Kept files leave this part of the disk free, for the writes until they are removed.
 const FREE_PART: u64 = 32;
@@ -15,14 +15,14 @@ const FREE_PART: u64 = 32;
 #[derive(Debug)]
 pub(super) struct Keeping {
     /// Bytes that all files of this engine may take.
-    room: u64,
+    headroom: u64,
     /// When to ask the replicas again what they need.
     review_at: Instant,
 }
 
 impl Default for Keeping {
     fn default() -> Self {
-        Self { room: u64::MAX, review_at: Instant(0) }
+        Self { headroom: u64::MAX, review_at: Instant(0) }
     }
 }
 
@@ -54,15 +54,16 @@ impl Partitions {
     }
 
     /// Gives this engine a part of the free disk, by its part of the keys.
-    pub(super) fn fit_kept_files(&mut self, room: &Occupancy, context: &Context<'_>) {
+    pub(super) fn fit_kept_files(&mut self, headroom: &Occupancy, context: &Context<'_>) {
         // Another engine may be taking in keys that no report counts yet.
-        let incoming = room.data_limit().saturating_sub(room.used.data);
-        let used = room.used.files() + if context.config.engines > 1 { incoming } else { 0 };
-        let free = (room.disk - room.disk / FREE_PART).saturating_sub(used);
-        let data = self.data().min(room.used.data);
-        let part = (u128::from(free) * u128::from(data)).checked_div(room.used.data.into());
+        let incoming = headroom.data_limit().saturating_sub(headroom.used.data);
+        let used = headroom.used.files() + if context.config.engines > 1 { incoming } else { 0 };
+        let free = (headroom.disk - headroom.disk / FREE_PART).saturating_sub(used);
+        let data = self.data().min(headroom.used.data);
+        let part = (u128::from(free) * u128::from(data)).checked_div(headroom.used.data.into());
         let part = part.map_or(free / u64::from(context.config.engines), |part| part as u64);
-        self.keeping.room = part.saturating_add(context.wal.bytes() + context.wal.snapshot_bytes());
+        self.keeping.headroom =
+            part.saturating_add(context.wal.bytes() + context.wal.snapshot_bytes());
     }
 
     #[cold]
@@ -70,8 +71,8 @@ impl Partitions {
         let config = context.config;
         let now = context.now.mono;
         // A driver that reports a capacity knows of a volume that has grown since the start.
-        let has_capacity = context.peers.rooms.of(config.node).is_some();
-        let files = if has_capacity { self.keeping.room } else { config.limits.volume_bytes };
+        let has_capacity = context.peers.headrooms.of(config.node).is_some();
+        let files = if has_capacity { self.keeping.headroom } else { config.limits.volume_bytes };
         if now < self.keeping.review_at && !context.wal.must_release(files) {
             return;
         }
@@ -86,7 +87,7 @@ impl Partitions {
             );
         }
         let absent = self.data().max(config.limits.wal_bytes);
-        context.wal.release(&needs, KeptRoom { files, absent }, &mut context.out.disk);
+        context.wal.release(&needs, KeptHeadroom { files, absent }, &mut context.out.disk);
     }
 
     /// Bytes of the keys of all replicas.

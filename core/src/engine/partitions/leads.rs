@@ -9,12 +9,12 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_u32, put_u64};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
-use crate::ids::{Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
 use crate::raft::Raft;
 
 /// Heartbeats with different sums in a row after which a node counts as deaf.
-const MOST_DIFFERENT: u8 = 8;
+const MAX_DIFFERENT: u8 = 8;
 
 /// The sums shared with one other node.
 #[derive(Clone, Copy, Debug, Default)]
@@ -89,7 +89,7 @@ impl LeadSums {
     }
 
     /// A node has sent its list, so it hears this one. The sums may differ because of a move.
-    pub(in crate::engine) fn answered(&mut self, node: NodeId) {
+    pub(in crate::engine) fn replied(&mut self, node: NodeId) {
         self.of(node).differs = 0;
     }
 
@@ -110,7 +110,7 @@ impl LeadSums {
         if sums.differs.is_multiple_of(2) {
             message::send(&mut context.out.sends, from.0, &Message::AskLeads);
         }
-        if sums.differs >= MOST_DIFFERENT {
+        if sums.differs >= MAX_DIFFERENT {
             // The node sends but does not hear, so its leaderships are unknown.
             sums.differs = 0;
             partitions.each(context, |partition, context| partition.peer_unfit(from, context));
@@ -130,14 +130,14 @@ pub(in crate::engine) fn list(to: NodeId, partitions: &mut Partitions, context: 
         put_u64(&mut pairs, term.0);
         replica.link_reset(to, context)
     });
-    let leads = Message::Leads { life: context.life, pairs: &pairs };
+    let leads = Message::Leads { boot: context.boot, pairs: &pairs };
     message::send(&mut context.out.sends, to.0, &leads);
 }
 
 /// Takes the list of a node's leaderships. Replicas that follow it wrongly have no leader.
 pub(in crate::engine) fn take_list(
     from: NodeId,
-    life: Life,
+    boot: Boot,
     pairs: &[u8],
     partitions: &mut Partitions,
     context: &mut Context<'_>,
@@ -147,7 +147,7 @@ pub(in crate::engine) fn take_list(
     while !reader.is_empty() {
         leads.push((PartitionId(reader.u32()?), Term(reader.u64()?)));
     }
-    if context.peers.peer(from).is_none_or(|peer| peer.life != life) {
+    if context.peers.peer(from).is_none_or(|peer| peer.boot != boot) {
         return Ok(());
     }
     leads.sort_unstable();

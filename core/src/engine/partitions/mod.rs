@@ -19,9 +19,9 @@ use crate::context::Context;
 use crate::dots::Dot;
 use crate::eventual::EventualPartition;
 use crate::ids::{NodeId, PartitionId};
-use crate::message::{Answer, Forward, SubscriberList};
+use crate::message::{Forward, ForwardReply, SubscriberList};
 use crate::placement::Partitioning;
-use crate::replica::{Replica, forwarding, has_room_on_disk};
+use crate::replica::{Replica, forwarding, has_headroom_on_disk};
 use crate::store::Pass;
 use crate::time::Instant;
 use crate::wal::Durable;
@@ -44,7 +44,7 @@ pub(super) struct Partitions {
     finished: Vec<PartitionId>,
     /// When partitions need a turn even if nothing arrives; at most one time each.
     timers: BTreeSet<(Instant, PartitionId)>,
-    /// Bytes of log that the room on the disk allows.
+    /// Bytes of log that the headroom on the disk allows.
     log_limit: u64,
     /// Bytes of log that are cheaper to keep than to replace by snapshots.
     cheap_log: u64,
@@ -288,32 +288,32 @@ impl Partitions {
     }
 
     /// Takes the outcome of a command that was forwarded from here.
-    pub(super) fn on_answer(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) {
-        if let Some(eventual) = self.touch_eventual(answer.partition) {
-            eventual.on_answer(answer, None, context);
-        } else if let Some(partition) = self.get_mut(answer.partition) {
-            if partition.outbox.on_answer_beside(answer, partition.replica.as_ref(), context) {
-                self.touch(answer.partition);
+    pub(super) fn on_reply(&mut self, reply: &ForwardReply<'_>, context: &mut Context<'_>) {
+        if let Some(eventual) = self.touch_eventual(reply.partition) {
+            eventual.on_reply(reply, None, context);
+        } else if let Some(partition) = self.get_mut(reply.partition) {
+            if partition.outbox.on_reply_beside(reply, partition.replica.as_ref(), context) {
+                self.touch(reply.partition);
             }
         } else {
-            self.stranded.on_answer(answer, answer.bytes, context);
+            self.stranded.on_reply(reply, reply.bytes, context);
         }
     }
 
-    /// The same for a long answer, which is not copied.
-    pub(super) fn on_long_answer(
+    /// The same for a long reply, which is not copied.
+    pub(super) fn on_long_reply(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         bytes: Vec<u8>,
         context: &mut Context<'_>,
     ) {
-        if let Some(eventual) = self.touch_eventual(answer.partition) {
-            eventual.on_answer(answer, Some(bytes), context);
-        } else if let Some(partition) = self.get_mut(answer.partition) {
-            partition.outbox.on_long_answer(answer, bytes, context);
-            self.touch(answer.partition);
+        if let Some(eventual) = self.touch_eventual(reply.partition) {
+            eventual.on_reply(reply, Some(bytes), context);
+        } else if let Some(partition) = self.get_mut(reply.partition) {
+            partition.outbox.on_long_reply(reply, bytes, context);
+            self.touch(reply.partition);
         } else {
-            self.stranded.on_answer(answer, &bytes, context);
+            self.stranded.on_reply(reply, &bytes, context);
         }
     }
 
@@ -450,9 +450,9 @@ impl Partitions {
     pub(super) fn shorten_log(&mut self, context: &mut Context<'_>) {
         let limits = &context.config.limits;
         let usual = limits.wal_bytes.max(context.wal.snapshot_bytes()).max(self.cheap_log);
-        let room = (limits.volume_bytes / 3).min(self.log_limit);
-        if let Some(id) = context.wal.wants_snapshot(self.stagger.due_at(usual, room)) {
-            let is_urgent = context.wal.bytes() > stagger::urgent_at(usual).min(room);
+        let headroom = (limits.volume_bytes / 3).min(self.log_limit);
+        if let Some(id) = context.wal.wants_snapshot(self.stagger.due_at(usual, headroom)) {
+            let is_urgent = context.wal.bytes() > stagger::urgent_at(usual).min(headroom);
             self.begin_snapshot(id, is_urgent, context);
         }
         self.stagger.report(context);
@@ -460,8 +460,9 @@ impl Partitions {
 
     #[cold]
     fn begin_snapshot(&mut self, id: PartitionId, is_urgent: bool, context: &mut Context<'_>) {
-        let has_room = has_room_on_disk(id, self.get(id).map_or(0, Partition::data), context);
-        if !has_room || !(is_urgent || self.stagger.ask(id, context)) {
+        let has_headroom =
+            has_headroom_on_disk(id, self.get(id).map_or(0, Partition::data), context);
+        if !has_headroom || !(is_urgent || self.stagger.ask(id, context)) {
             return;
         }
         let eventual = self.get_mut(id).and_then(|partition| partition.eventual.as_mut());

@@ -13,7 +13,7 @@ use crate::store::Store;
 use crate::time::{Instant, Span};
 
 /// How often the stay of a partition doubles, at most.
-const MOST_DOUBLINGS: u32 = 6;
+const MAX_DOUBLINGS: u32 = 6;
 
 /// A partition of this engine, whether or not this node holds a replica of it.
 #[derive(Debug)]
@@ -100,15 +100,15 @@ impl Partition {
         now.saturating_sub(core::mem::replace(&mut self.memory, now)) as u64
     }
 
-    /// Counts what it holds for clients. The answers to forwarded writes take of `kept`.
+    /// Counts what it holds for clients. The replies to forwarded writes take of `kept`.
     pub(in crate::engine) fn count_for_clients(&mut self, kept: &mut usize) -> Holding {
         let mut held = self.replica.as_ref().map_or_default(Replica::holding);
         held.commands += self.outbox.memory();
         held.add(self.eventual.as_ref().map_or_default(|it| it.holding()));
-        if let Some(Replica { answers, .. }) = &mut self.replica {
-            answers.shed(*kept);
-            *kept = kept.saturating_sub(answers.bytes());
-            held.replies += answers.bytes();
+        if let Some(Replica { replies, .. }) = &mut self.replica {
+            replies.shed(*kept);
+            *kept = kept.saturating_sub(replies.bytes());
+            held.replies += replies.bytes();
         }
         held
     }
@@ -194,7 +194,7 @@ impl Home {
     /// The partition is handed back now.
     pub(super) fn leave(&mut self, now: Instant, calm: Span) {
         self.left_at = now;
-        self.tries = (self.tries + 1).min(MOST_DOUBLINGS);
+        self.tries = (self.tries + 1).min(MAX_DOUBLINGS);
         self.not_before = now.plus(Span(calm.0 << self.tries));
     }
 }

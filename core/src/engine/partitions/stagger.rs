@@ -4,7 +4,7 @@
 //! An engine announces in its heartbeats that a snapshot is due, and listens for a moment. It
 //! begins once no other replica writes one, and none with a lower node number waits for its turn.
 //!
-//! **Invariant: an urgent snapshot never waits.** So the log stays within its room.
+//! **Invariant: an urgent snapshot never waits.** So the log stays within its headroom.
 
 use crate::config::Size;
 use crate::context::Context;
@@ -18,7 +18,7 @@ const LISTENS_FOR: u64 = 3;
 const DUE_FOR: Span = Span::millis(2_000);
 
 /// An engine with fewer bytes of keys writes its snapshots in a moment.
-const LEAST_KEYS: Size = Size::new(4 << 20, 4 << 10);
+const MIN_KEYS: Size = Size::new(4 << 20, 4 << 10);
 
 /// The wait of one engine for its turn.
 #[derive(Debug, Default)]
@@ -38,12 +38,13 @@ impl Stagger {
     /// Turns need other nodes, and enough bytes of `keys`.
     pub(super) fn review(&mut self, keys: u64, context: &Context<'_>) {
         self.is_on = !context.peers.peers().is_empty()
-            && keys >= LEAST_KEYS.within(&context.config.limits) as u64;
+            && keys >= MIN_KEYS.within(&context.config.limits) as u64;
     }
 
-    /// The length of log at which a snapshot is due. The end of the `room` is kept for the wait.
-    pub(super) fn due_at(&self, usual: u64, room: u64) -> u64 {
-        usual.min(if self.is_on { room / 4 * 3 } else { room })
+    /// The length of log at which a snapshot is due. The end of the `headroom` is kept for the
+    /// wait.
+    pub(super) fn due_at(&self, usual: u64, headroom: u64) -> u64 {
+        usual.min(if self.is_on { headroom / 4 * 3 } else { headroom })
     }
 
     /// Asks for a turn, and returns whether a snapshot of the partition may begin now.

@@ -8,9 +8,9 @@ use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
 use crate::engine::peers::leaders::Announcer;
-use crate::engine::peers::{life, neighbours};
+use crate::engine::peers::{boot, neighbours};
 use crate::event::Event;
-use crate::ids::{Epoch, Life, NodeId};
+use crate::ids::{Boot, Epoch, NodeId};
 use crate::message::{self, Heartbeat, Message};
 use crate::peers::Peer;
 use crate::replica::Replica;
@@ -158,16 +158,16 @@ impl Heartbeats {
 
     fn send(&self, node: NodeId, context: &mut Context<'_>) {
         let Some(peer) = context.peers.peer_mut(node) else { return };
-        // Messages on their way in pieces come behind this heartbeat.
+        // Messages on their way in chunks come behind this heartbeat.
         if context.lines.unsent(peer.node) == 0 {
             peer.published_told = peer.published;
         }
         let peers = &*context.peers;
         let peer = peers.peer(node).expect("it was just looked at");
         let heartbeat = Heartbeat {
-            life: context.life,
-            knows: peer.lives.latest(),
-            lives: Some(peers.own_lives.report(&peer.lives)),
+            boot: context.boot,
+            knows: peer.boots.latest(),
+            boots: Some(peers.own_boots.report(&peer.boots)),
             stalled: peers.stalled,
             disk: Some(peers.disk),
             hears: peer.alive,
@@ -193,10 +193,10 @@ impl Heartbeats {
         for peer in context.peers.peers() {
             if peer.alive {
                 let heard = peer.heard.unwrap_or_default();
-                first = first.min(heard.plus(patience(peer, context)));
+                first = first.min(heard.plus(peer_timeout(peer, context)));
             }
             if peer.near {
-                first = first.min(peer.linked_at.plus(link_patience(context)));
+                first = first.min(peer.linked_at.plus(link_timeout(context)));
             }
         }
         self.silence = first;
@@ -226,12 +226,12 @@ impl Heartbeats {
     #[cold]
     fn notice_silence(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
-        let link_patience = link_patience(context);
-        context.peers.break_silent_links(now, link_patience);
+        let link_timeout = link_timeout(context);
+        context.peers.break_silent_links(now, link_timeout);
         for at in 0..context.peers.peers().len() {
             let peer = &context.peers.peers()[at];
             let silence = now.since(peer.heard.unwrap_or_default());
-            if peer.alive && silence >= patience(peer, context) {
+            if peer.alive && silence >= peer_timeout(peer, context) {
                 lose(peer.node, partitions, context);
             }
         }
@@ -267,15 +267,15 @@ impl Heartbeats {
         let timing = &context.config.timing;
         context.peers.set_asked(from, heartbeat.needs, now);
         let peer = context.peers.peer_mut(from).expect("a node is met before it is heard");
-        let known = peer.life;
-        let heard_lives = peer.lives;
-        let latest = heard_lives.latest();
-        if heartbeat.life != latest && heartbeat.life.number() <= latest.number() {
-            // The heartbeat is from an earlier life of the node, or the node has forgotten later
+        let known = peer.boot;
+        let heard_boots = peer.boots;
+        let latest = heard_boots.latest();
+        if heartbeat.boot != latest && heartbeat.boot.number() <= latest.number() {
+            // The heartbeat is from an earlier boot of the node, or the node has forgotten later
             // ones. Then the next heartbeat from here tells it.
             return;
         }
-        let is_newest = peer.newest.advance(heartbeat.life, heartbeat.wall, now, timing);
+        let is_newest = peer.newest.advance(heartbeat.boot, heartbeat.wall, now, timing);
         if is_newest {
             peer.disk.note(heartbeat.disk, heartbeat.stalled, now, timing);
         } else {
@@ -284,21 +284,21 @@ impl Heartbeats {
             heartbeat.stalled = peer.stalled;
             heartbeat.owes_messages |= peer.owes_messages;
         }
-        let restarted = heartbeat.life > known;
+        let restarted = heartbeat.boot > known;
         let deaf = peer.hears && !heartbeat.hears;
         let cured = !peer.hears && heartbeat.hears;
         if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
             peer.changed_at = now;
         }
         if restarted {
-            peer.life_heard_at = now;
+            peer.boot_heard_at = now;
         }
-        let lost = peer.note_published(heartbeat.life, heartbeat.published);
+        let lost = peer.note_published(heartbeat.boot, heartbeat.published);
         let has_owed = core::mem::replace(&mut peer.owes_messages, heartbeat.owes_messages);
         let has_ring = heartbeat.epoch > Epoch(0);
-        peer.lives.note(heartbeat.life, heartbeat.lives, has_ring);
-        let has_news_of_lives = peer.lives != heard_lives;
-        peer.life = heartbeat.life;
+        peer.boots.note(heartbeat.boot, heartbeat.boots, has_ring);
+        let has_news_of_boots = peer.boots != heard_boots;
+        peer.boot = heartbeat.boot;
         let newly_stalled = heartbeat.stalled && !peer.stalled;
         peer.stalled = heartbeat.stalled;
         peer.hears = heartbeat.hears;
@@ -308,20 +308,20 @@ impl Heartbeats {
         peer.doubted = false;
         let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
         context.peers.has_new_reach |= restarted || deaf || cured;
-        if has_news_of_lives {
-            // Before any vote or entry that rests on this life.
-            context.peers.has_stored_lives = false;
-            life::store(context);
+        if has_news_of_boots {
+            // Before any vote or entry that rests on this boot.
+            context.peers.has_stored_boots = false;
+            boot::store(context);
         }
         // Messages from before this process began are no loss.
-        if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
+        if lost && (known != Boot(0) || context.sessions.channels.has_subscribers()) {
             context.on_lost_messages(from);
         }
         if restarted && has_owed {
             miss_owed_messages(from, context);
         }
         self.note_surroundings(from, &heartbeat, context);
-        if restarted && known != Life(0) {
+        if restarted && known != Boot(0) {
             context.out.events.push(Event::PeerRestarted { node: from });
         }
         if restarted {
@@ -368,7 +368,7 @@ impl Heartbeats {
     }
 
     /// Sends a first heartbeat to a new run of a node. Before that heartbeat, the node takes
-    /// nothing from here: only the heartbeat shows which of its lives is known here.
+    /// nothing from here: only the heartbeat shows which of its boots is known here.
     pub(super) fn greet(
         &mut self,
         node: NodeId,
@@ -404,14 +404,14 @@ fn miss_owed_messages(node: NodeId, context: &mut Context<'_>) {
 }
 
 /// How long a node may be silent before it counts as gone.
-fn patience(peer: &Peer, context: &Context<'_>) -> Span {
+fn peer_timeout(peer: &Peer, context: &Context<'_>) -> Span {
     let timing = &context.config.timing;
-    if peer.doubted { link_patience(context) } else { timing.election_timeout }
+    if peer.doubted { link_timeout(context) } else { timing.election_timeout }
 }
 
 /// How long a link may be silent before it counts as broken. This is short enough to find a relay
 /// before the node counts as gone.
-fn link_patience(context: &Context<'_>) -> Span {
+fn link_timeout(context: &Context<'_>) -> Span {
     let timing = &context.config.timing;
     Span((timing.heartbeat_every.0 * 2).min(timing.election_timeout.0))
 }

@@ -42,7 +42,7 @@ pub(in crate::engine) fn keep_contacts(partitions: &Partitions, context: &mut Co
     }
     let audience: BTreeSet<NodeId> =
         partitions.replicas().flat_map(|it| it.channels.subscribing_nodes(&it.base)).collect();
-    let is_full = context.config.engine == FIRST && context.peers.rooms.full.is_some();
+    let is_full = context.config.engine == FIRST && context.peers.headrooms.full.is_some();
     for node in context.ring.nodes() {
         let is_owed = context.peers.owes_heartbeats(node, context.now.mono);
         if is_owed || is_full || audience.contains(&node) {
@@ -82,7 +82,7 @@ pub(in crate::engine) fn contact_any(context: &mut Context<'_>) {
     let known = context.ring.nodes().filter(|node| context.peers.is_up_by_gossip(*node));
     let known: Vec<NodeId> = known.collect();
     if let Some(last) = known.len().checked_sub(1) {
-        let node = known[context.chance.up_to(last as u64) as usize];
+        let node = known[context.rng.up_to(last as u64) as usize];
         context.need(node);
     }
 }

@@ -8,7 +8,7 @@ use crate::bytes::Malformed;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::peers::heartbeats::Heartbeats;
-use crate::ids::{Life, NodeId};
+use crate::ids::{Boot, NodeId};
 use crate::message::{self, Message, Relay};
 
 impl Heartbeats {
@@ -30,14 +30,14 @@ pub(in crate::engine) fn send_to_relays(context: &mut Context<'_>) {
     let from = context.config.node;
     let sends = &mut context.out.sends;
     for (to, relay) in context.peers.relays() {
-        let life = context.peers.peer(to).map_or(Life(0), |peer| peer.life);
+        let boot = context.peers.peer(to).map_or(Boot(0), |peer| peer.boot);
         let frames = sends.take(to.0);
         let mut rest = frames.as_slice();
         while let Ok(Some((message, length))) = message::decode(rest) {
             let frame = &rest[..length];
             rest = &rest[length..];
             match message {
-                // It names a life already.
+                // It names a boot already.
                 Message::Relay(own) if (own.from, own.to) == (from, to) => {
                     sends.buffer(relay.0).extend_from_slice(frame);
                     continue;
@@ -47,7 +47,7 @@ pub(in crate::engine) fn send_to_relays(context: &mut Context<'_>) {
                 Message::Heartbeat(_) => sends.buffer(to.0).extend_from_slice(frame),
                 _ => {}
             }
-            message::send(sends, relay.0, &Message::Relay(Relay { from, to, life, frame }));
+            message::send(sends, relay.0, &Message::Relay(Relay { from, to, boot, frame }));
         }
     }
 }
@@ -58,7 +58,7 @@ pub(in crate::engine) fn open<'m>(
     relay: Relay<'m>,
     context: &mut Context<'_>,
 ) -> Result<Option<(NodeId, Message<'m>)>, Malformed> {
-    let Relay { from, to, life, frame } = relay;
+    let Relay { from, to, boot, frame } = relay;
     if to != context.config.node {
         context.need(to);
         if from == by && context.peers.linked(to) {
@@ -74,7 +74,7 @@ pub(in crate::engine) fn open<'m>(
         Message::Heartbeat(_) => !peer.near,
         // Messages to an earlier run of this process are void. Heartbeats tell their sender about
         // this run.
-        _ => life == context.life,
+        _ => boot == context.boot,
     };
     Ok(taken.then_some((from, message)))
 }

@@ -82,5 +82,7 @@ impl Coordinator {
 /// Whether a node has fallen silent so recently that its clients still wait for the old partitions.
 fn may_return(node: NodeId, context: &Context<'_>) -> bool {
     let peer = context.peers.peer(node).filter(|_| !context.seems_fit(node));
-    peer.is_some_and(|it| context.now.mono.since(it.changed_at) < context.config.timing.patience)
+    peer.is_some_and(|it| {
+        context.now.mono.since(it.changed_at) < context.config.timing.request_timeout
+    })
 }

@@ -100,7 +100,7 @@ impl RingFollower {
         let config = context.config;
         if epoch > self.newest(context) && config.engine == FIRST && now >= self.ask_at {
             // The wait varies, so that a node that does not answer is not always the one asked.
-            let pause = context.chance.up_to(config.timing.resend_every.0);
+            let pause = context.rng.up_to(config.timing.resend_every.0);
             self.ask_at = Instant(now.0 + pause);
             message::send(&mut context.out.sends, from.0, &Message::AskRing);
         }
@@ -118,7 +118,7 @@ impl RingFollower {
     }
 
     /// Sends the ring to nodes that have asked. A large ring goes to one of them in each turn.
-    pub(super) fn answer(&mut self, context: &mut Context<'_>) {
+    pub(super) fn reply(&mut self, context: &mut Context<'_>) {
         if !self.is_asked() {
             return;
         }
@@ -370,7 +370,7 @@ impl Engine {
                 self.partitions.shadows.inherit(replica.base.take_shadowed());
                 self.ring.former.keep(&mut replica);
                 served
-                    .inspect(|it| self.partitions.stranded.keep_answers(&mut replica, it, context));
+                    .inspect(|it| self.partitions.stranded.keep_replies(&mut replica, it, context));
                 replica.delete(&mut partition.outbox, context);
                 self.ring.leftovers.insert(id, RecoveredPartition::default());
             }
@@ -414,5 +414,5 @@ fn silent_for(span: Span, silent: &Silent, context: &Context<'_>) -> Vec<NodeId>
 pub(super) fn space(ring: &Ring, context: &Context<'_>) -> Space {
     let peers = &*context.peers;
     let will_report = |node| context.seems_fit(node);
-    Space::new(ring, |node| peers.rooms.of(node).copied(), will_report)
+    Space::new(ring, |node| peers.headrooms.of(node).copied(), will_report)
 }

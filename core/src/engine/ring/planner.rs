@@ -22,9 +22,9 @@ use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Change, Level, Member, Ring, Silent, Space, State};
 
 /// Changes that wait to be proposed, at most. Senders repeat the others.
-const MOST_CHANGES: usize = 65_536;
+const MAX_CHANGES: usize = 65_536;
 /// The same for wishes for leaders, each of which takes as long as a plan.
-const MOST_WISHES: usize = 8;
+const MAX_WISHES: usize = 8;
 
 /// The state beside the replica of partition 0.
 #[derive(Debug, Default)]
@@ -57,10 +57,10 @@ impl Planner {
                 Change::Plan { targets, .. } => {
                     let wishes =
                         targets.iter().filter_map(|(id, target)| Some((*id, *target.first()?)));
-                    self.wishes.extend(wishes.take(MOST_WISHES - self.wishes.len()));
+                    self.wishes.extend(wishes.take(MAX_WISHES - self.wishes.len()));
                 }
                 Change::Reshard(..) | Change::EndClosing(_, Ok(())) => {}
-                _ => self.changes.extend((self.changes.len() < MOST_CHANGES).then_some(change)),
+                _ => self.changes.extend((self.changes.len() < MAX_CHANGES).then_some(change)),
             }
         }
     }
@@ -150,7 +150,7 @@ impl Planner {
         changes.splice(..0, step.map(|step| Change::Reshard(ring.epoch(), step)));
         changes.extend(self.closing.outcome(ring, context));
         if stored.is_none() || !changes.is_empty() {
-            let first = stored.is_none().then(|| ring.with_id(context.chance.bits()).encode());
+            let first = stored.is_none().then(|| ring.with_id(context.rng.bits()).encode());
             let first = first.unwrap_or_default();
             self.planned = None;
             return partitions.with_replica(PartitionId::RING, context, |replica, context| {
@@ -165,16 +165,19 @@ impl Planner {
     /// Begins a plan, unless the last one had the same inputs.
     fn plan(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
         let silent = silent(&ring, context);
-        let needs_rooms =
-            !ring.is_settled() && context.peers.rooms.of(context.config.node).is_some();
-        let space = if needs_rooms { space(&ring, context) } else { Space::default() };
+        let needs_headrooms =
+            !ring.is_settled() && context.peers.headrooms.of(context.config.node).is_some();
+        let space = if needs_headrooms { space(&ring, context) } else { Space::default() };
         // The gossip alone gets no node replaced.
         for node in ring.nodes() {
-            if !context.peers.is_up_by_gossip(node) || silent.nodes.contains(&node) || needs_rooms {
+            if !context.peers.is_up_by_gossip(node)
+                || silent.nodes.contains(&node)
+                || needs_headrooms
+            {
                 context.need(node);
             }
         }
-        let absent = silent_for(context.config.timing.patience, &silent, context);
+        let absent = silent_for(context.config.timing.request_timeout, &silent, context);
         let inputs = Some((ring.epoch(), silent.clone(), absent.clone(), space.clone()));
         let wishes = core::mem::take(&mut self.wishes);
         if (self.planned != inputs || !wishes.is_empty()) && ring.pause().is_none() {

@@ -10,7 +10,7 @@ use crate::engine::transactions::local::LocalDrafts;
 use crate::engine::transactions::send;
 use crate::ids::{BatchId, EngineId, NodeId, PartitionId};
 use crate::message::{Order, Report};
-use crate::replica::transactions::submissions::patience_with;
+use crate::replica::transactions::submissions::timeout_with;
 use crate::rope::Payload;
 use crate::store::LockSet;
 use crate::time::{Instant, Span, WallTime};
@@ -150,7 +150,7 @@ impl Attempt {
         }
         let now = context.now.mono;
         let timing = &context.config.timing;
-        let is_late = |id| now >= self.begun.plus(self.way).plus(patience_with(id, context));
+        let is_late = |id| now >= self.begun.plus(self.way).plus(timeout_with(id, context));
         let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
         let is_silent = |id, heard_at| now.since(heard_at) >= silence && !slow.contains_key(id);
         let asked = self.awaited.iter().filter(|(id, _)| is_asked(**id, self.asked, context));

@@ -12,9 +12,9 @@ use core::cell::Cell;
 use crate::command::{Batch, Draft, DraftLimits, Excerpt, Ran, Site, items_for};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
+use crate::headroom::Drafted;
 use crate::ids::{BatchId, PartitionId};
 use crate::replica::Replica;
-use crate::room::Drafted;
 use crate::rope::{Bytes, Rope};
 use crate::store::Store;
 
@@ -55,7 +55,7 @@ impl LocalDrafts {
             }
             let own = self.drafts.entry(partition).or_insert_with(|| {
                 let limits =
-                    DraftLimits { most: batch.most(), own: source.quota(context), shared: 0 };
+                    DraftLimits { max: batch.max(), own: source.quota(context), shared: 0 };
                 Some((Draft::new(source.store(), limits), 0))
             });
             let results =

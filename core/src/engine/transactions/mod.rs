@@ -2,8 +2,8 @@
 //! batch at a time, so nothing deadlocks. `core/TRANSACTIONS.md` has the protocol.
 //!
 //! **Invariant: a participant hears the outcome of a batch only once it is final.** The outcome is
-//! the piece in the store of a settled leader, or an abort if that has none and the batch does not
-//! run. Commits, aborts and recovery all take this one path.
+//! the write set in the store of a settled leader, or an abort if that has none and the batch does
+//! not run. Commits, aborts and recovery all take this one path.
 
 mod attempt;
 mod local;
@@ -13,7 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::{
-    Batch, Execution, Host, Micros, Next, Piece, Publication, Step, UNAVAILABLE, steps_of_turn,
+    Batch, Execution, Host, Micros, Next, Publication, Step, UNAVAILABLE, WriteSet, steps_of_turn,
 };
 use crate::config::Size;
 use crate::context::Context;
@@ -37,7 +37,7 @@ const BATCH_DEPENDENT: Size = Size::new(128, 1);
 /// The rounds that may end without a message in one turn.
 const LOCAL_ROUNDS: Size = Size::new(512, 2);
 
-/// A participant that has answered late counts as slow for this many times the patience.
+/// A participant that has answered late counts as slow for this many times the request timeout.
 const SLOW_FOR: u64 = 2;
 
 /// The times of batches rise, unless a clock was set back by more than this.
@@ -66,13 +66,13 @@ struct Coordinator {
     /// The participants that have failed. Their transactions fail too, until they answer a probe.
     suspects: BTreeSet<PartitionId>,
     /// When participants have answered an attempt that had given them up. They are slow, not gone.
-    answered_late: BTreeMap<PartitionId, Instant>,
-    /// The last piece that each participant has got, and until when it may be on its way.
+    replied_late: BTreeMap<PartitionId, Instant>,
+    /// The last write set that each participant has got, and until when it may be on its way.
     sent: BTreeMap<PartitionId, (BatchId, Instant)>,
-    /// By participant, the batch up to which its piece can be dropped.
+    /// By participant, the batch up to which its write set can be dropped.
     finished: BTreeMap<PartitionId, BatchId>,
     /// The same as of the last heartbeat. Each drop costs a commit, for which the next batch waits.
-    /// So the answers to all probes share one, and a later batch often makes it needless.
+    /// So the replies to all probes share one, and a later batch often makes it needless.
     droppable: BTreeMap<PartitionId, BatchId>,
     /// The times of the last batch and of the last script.
     batch_time: WallTime,
@@ -109,19 +109,19 @@ impl Transactions {
         }
     }
 
-    /// At each heartbeat: gives up the pieces that are applied. Asks whether the participants still
-    /// need the others, and whether the suspects are back.
+    /// At each heartbeat: gives up the write sets that are applied. Asks whether the participants
+    /// still need the others, and whether the suspects are back.
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Some(coordinator) = self.follow_leader(partitions) else { return };
         let Replica { base, submissions, .. } = leader(partitions);
         submissions.reassure(base, context);
-        let remembered = Span(SLOW_FOR * context.config.timing.patience.0);
-        coordinator.answered_late.retain(|_, at| context.now.mono.since(*at) < remembered);
+        let remembered = Span(SLOW_FOR * context.config.timing.request_timeout.0);
+        coordinator.replied_late.retain(|_, at| context.now.mono.since(*at) < remembered);
         coordinator.suspects.retain(|id| context.partitioning.has(*id));
         coordinator.suspects.iter().for_each(|id| send(*id, Order::Probe, partitions, context));
         let finished = core::mem::take(&mut coordinator.finished);
         let mut has_work = false;
-        for (id, batch) in Piece::all_kept(&leader(partitions).base.store) {
+        for (id, batch) in WriteSet::all_kept(&leader(partitions).base.store) {
             // A partition has no locks when it is sealed.
             if context.ring.has_dropped(id) || finished.get(&id) >= Some(&batch) {
                 coordinator.droppable.insert(id, batch);
@@ -174,7 +174,7 @@ impl Coordinator {
             }
             Report::Refused { last, .. } => self.heard = self.heard.max(last),
             Report::Results { .. } | Report::Working { .. } if self.suspects.contains(&from) => {
-                self.answered_late.insert(from, now);
+                self.replied_late.insert(from, now);
             }
             _ => {}
         }
@@ -202,7 +202,7 @@ impl Coordinator {
                 leader(partitions).submissions.has_large_batch = false;
                 self.begin(partitions, context);
             }
-            self.drop_pieces(leader(partitions), context);
+            self.drop_write_sets(leader(partitions), context);
         }
         self.run(partitions, context).or(self.pace.wake(context.now.mono))
     }
@@ -217,10 +217,11 @@ impl Coordinator {
             if Some(batch) == running {
                 send(id, Order::Continue { batch }, partitions, context);
             } else if self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
-                let piece = Piece::share_kept(&leader(partitions).base.store, id, batch);
-                let piece = Payload::Shared(&piece);
-                self.sent.insert(id, (batch, now.plus(context.config.way_of(piece.len() as u64))));
-                send(id, Order::Finish { batch, piece }, partitions, context);
+                let write_set = WriteSet::share_kept(&leader(partitions).base.store, id, batch);
+                let write_set = Payload::Shared(&write_set);
+                self.sent
+                    .insert(id, (batch, now.plus(context.config.way_of(write_set.len() as u64))));
+                send(id, Order::Finish { batch, write_set }, partitions, context);
             }
         }
     }
@@ -239,8 +240,8 @@ impl Coordinator {
         let mut missed = BTreeSet::new();
         let mut bytes = 0;
         let mut dependent = 0;
-        replica.submissions.offer(&replica.base, &replica.answers, |request, is_fresh| {
-            let seed = context.chance.bits();
+        replica.submissions.offer(&replica.base, &replica.replies, |request, is_fresh| {
+            let seed = context.rng.bits();
             let next = Execution::new(&request.args, request.proto, context.ring, seed);
             let suspects: Vec<_> =
                 next.partitions().filter(|id| self.suspects.contains(id)).collect();
@@ -281,7 +282,7 @@ impl Coordinator {
         {
             return Some(due);
         }
-        if let Some(due) = attempt.await_round(&self.answered_late, partitions, context) {
+        if let Some(due) = attempt.await_round(&self.replied_late, partitions, context) {
             return Some(due);
         }
         self.script_time = self.script_time.follow(Micros::of(Stamp::at(unix_time(context))));
@@ -333,7 +334,7 @@ impl Coordinator {
         attempt
     }
 
-    /// Proposes the pieces and the replies in one entry. Its commit is the commit of the batch.
+    /// Proposes the write sets and the replies in one entry. Its commit is the commit of the batch.
     fn decide(&mut self, replies: Vec<Vec<u8>>, leader: &mut Replica, context: &mut Context<'_>) {
         let Attempt { id: number, batch, locked_at, .. } = self.end(leader);
         assert_eq!(
@@ -349,20 +350,21 @@ impl Coordinator {
         }
         let time = &self.batch_time.0.to_le_bytes()[..];
         let steps = writers()
-            .map(|(id, site)| Step::Keep(number, *id, Piece(time)).followed_by(&site.writes));
+            .map(|(id, site)| Step::Keep(number, *id, WriteSet(time)).followed_by(&site.writes));
         submissions::propose(leader, steps, replies, context);
         let counts = &mut context.sessions.tally.across;
         counts.transactions += batch.running() as u64;
         counts.batches += u64::from(batch.running() > 0);
     }
 
-    /// Drops the pieces that are applied. No decision is on its way, so none of them is replaced.
-    fn drop_pieces(&mut self, leader: &mut Replica, context: &mut Context<'_>) {
+    /// Drops the write sets that are applied. No decision is on its way, so none of them is
+    /// replaced.
+    fn drop_write_sets(&mut self, leader: &mut Replica, context: &mut Context<'_>) {
         let droppable = core::mem::take(&mut self.droppable);
         if !droppable.is_empty() {
-            let kept = Piece::all_kept(&leader.base.store).into_iter();
+            let kept = WriteSet::all_kept(&leader.base.store).into_iter();
             let applied = kept.filter(|(id, batch)| droppable.get(id) >= Some(batch));
-            let steps = applied.map(|(id, batch)| Step::Keep(batch, id, Piece(&[])));
+            let steps = applied.map(|(id, batch)| Step::Keep(batch, id, WriteSet(&[])));
             let steps = steps.map(|step| step.followed_by(&Rope::default()));
             submissions::propose(leader, steps, Vec::new(), context);
         }
@@ -381,9 +383,9 @@ fn send(
     context: &mut Context<'_>,
 ) {
     let engine = context.config.engine;
-    let life = context.life;
+    let boot = context.boot;
     let question = Question::Transaction(order);
-    partitions.ask(&Query { partition, engine, life, question }, context);
+    partitions.ask(&Query { partition, engine, boot, question }, context);
 }
 
 /// The time on the clock by which participants convert the Unix times of a script.

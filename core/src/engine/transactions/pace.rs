@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
 use crate::command::{Batch, BatchLimits};
-use crate::context::read_queue::lacks_room;
+use crate::context::read_queue::lacks_headroom;
 use crate::context::{Context, Origin};
 use crate::ids::PartitionId;
 use crate::replica::Replica;
@@ -53,7 +53,8 @@ impl Pace {
     pub(super) fn note(&mut self, batch: &Batch, replies: &[Vec<u8>], context: &Context<'_>) {
         self.scripts_roam = batch.has_roaming_script().unwrap_or(self.scripts_roam);
         self.len = batch.next_len(self.len);
-        self.has_large_replies = replies.iter().any(|it| it.len() > context.sessions.room.small());
+        self.has_large_replies =
+            replies.iter().any(|it| it.len() > context.sessions.headroom.small());
     }
 
     /// Whether the next batch has to wait.
@@ -62,7 +63,10 @@ impl Pace {
         let submissions = &replica.submissions;
         let since = self.waits_since.take().unwrap_or(now);
         let is_crowded = self.has_large_replies
-            && submissions.origins().take(self.len).any(|origin| lacks_room(origin, 0, context));
+            && submissions
+                .origins()
+                .take(self.len)
+                .any(|origin| lacks_headroom(origin, 0, context));
         let waits = is_crowded && now.since(since) < LONGEST_WAIT;
         self.waits_since = waits.then_some(since);
         waits
@@ -81,9 +85,9 @@ impl Pace {
 /// The bounds of a batch that begins now.
 pub(super) fn limits(context: &Context<'_>) -> BatchLimits {
     let serial = context.config.limits.result_bytes;
-    let allowance = context.books.budget().allowance(context.config.engines);
-    let room = context.sessions.room.portion().min(allowance);
-    BatchLimits { usual: serial.min(room), serial }
+    let allowance = context.accounts.budget().allowance(context.config.engines);
+    let headroom = context.sessions.headroom.portion().min(allowance);
+    BatchLimits { usual: serial.min(headroom), serial }
 }
 
 /// When a large batch should look again, unless it has its turn at each node that will hold it.
@@ -95,7 +99,7 @@ pub(super) fn await_permit(
 ) -> Option<Instant> {
     let now = context.now.mono;
     let large = context.large_item();
-    if batch.most() <= large {
+    if batch.max() <= large {
         return None;
     }
     let steps = || {
@@ -108,7 +112,7 @@ pub(super) fn await_permit(
         let nodes = rows.flat_map(Row::nodes).chain([receiver]);
         nodes.map(|node| Step { class: Class::Batch, node }).collect()
     };
-    let is_granted = context.peers.rooms.permits.want(Purpose::Batch, batch.most(), steps, now);
+    let is_granted = context.peers.headrooms.permits.want(Purpose::Batch, batch.max(), steps, now);
     submissions.has_large_batch = true;
     // A large command in the queue has the turn, and cannot end before this batch.
     let is_lent = submissions.has_larger(large);

@@ -6,7 +6,7 @@ use super::EventualPartition;
 use crate::context::Context;
 use crate::eventual::Departure;
 use crate::ids::NodeId;
-use crate::message::{self, Answer, Message, Query, Question, Synced};
+use crate::message::{self, ForwardReply, Message, Query, Question, Synced};
 
 impl EventualPartition {
     /// Sends a query of this node to the replica that runs its writes, or else to all.
@@ -18,24 +18,24 @@ impl EventualPartition {
         self.check_writer(context);
         match self.writer.node() {
             Some(node) => self.ask_node(node, query, context),
-            None => self.writer.answer_without(query, context),
+            None => self.writer.reply_without(query, context),
         }
     }
 
     fn ask_node(&mut self, node: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         if node != context.config.node {
             context.need(node);
-            let query = Query { life: context.life, ..*query };
+            let query = Query { boot: context.boot, ..*query };
             message::send(&mut context.out.sends, node.0, &Message::Query(query));
         } else if let Some(replica) = &mut self.replica {
             replica.on_query(node, query, context);
         }
     }
 
-    /// Takes the query of another node. Only the life that has run its writes can count them.
+    /// Takes the query of another node. Only the boot that has run its writes can count them.
     pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
-        let may_answer = self.inbox.knows(from) || matches!(query.question, Question::Holds(_));
-        if let Some(replica) = self.replica.as_mut().filter(|_| may_answer) {
+        let may_reply = self.inbox.knows(from) || matches!(query.question, Question::Holds(_));
+        if let Some(replica) = self.replica.as_mut().filter(|_| may_reply) {
             replica.on_query(from, query, context);
         }
     }
@@ -49,17 +49,17 @@ impl EventualPartition {
         self.writer.check(self.id, self.replica.is_some(), self.outbox.awaited(), context);
     }
 
-    /// A forwarded command is about to get this answer.
-    pub(super) fn note_acknowledged(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
+    /// A forwarded command is about to get this reply.
+    pub(super) fn note_acknowledged(&mut self, reply: &ForwardReply<'_>, context: &Context<'_>) {
         let is_write =
-            answer.life == context.life && self.outbox.is_open_write(answer.attempt, answer.id);
-        if is_write && !answer.bytes.starts_with(b"-") {
-            self.writer.note_answer(answer);
+            reply.boot == context.boot && self.outbox.is_open_write(reply.attempt, reply.id);
+        if is_write && !reply.bytes.starts_with(b"-") {
+            self.writer.note_reply(reply);
         }
     }
 
     pub(super) fn on_synced(&mut self, synced: Synced, context: &Context<'_>) {
-        if synced.life == context.life && self.outbox.is_open_write(synced.attempt, synced.id) {
+        if synced.boot == context.boot && self.outbox.is_open_write(synced.attempt, synced.id) {
             self.writer.note_synced(synced);
         }
     }

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::eventual::lag::lags;
 use crate::eventual::{EventualReplica, Relief};
-use crate::room::{Occupancy, Policy, Usage};
+use crate::headroom::{Occupancy, Policy, Usage};
 use crate::store::Pass;
 
 impl EventualReplica {
@@ -36,7 +36,7 @@ impl EventualReplica {
     /// Takes new limits. Returns whether they let waiting commands or batches go on.
     pub(crate) fn fit(&mut self, portion: Portion) -> bool {
         let before = core::mem::replace(&mut self.open_log, portion.open_log.max(1));
-        !self.log.has_room(before) && self.log.has_room(self.open_log)
+        !self.log.has_headroom(before) && self.log.has_headroom(self.open_log)
     }
 
     pub(crate) fn defragment(&mut self, pass: &mut Pass) {
@@ -52,11 +52,15 @@ impl EventualReplica {
 
     /// Follows the policies, and evicts for the excess of a room. Returns whether the partition has
     /// to finish in this turn.
-    pub(crate) fn evict(&mut self, room: Option<&Occupancy>, context: &mut Context<'_>) -> bool {
+    pub(crate) fn evict(
+        &mut self,
+        headroom: Option<&Occupancy>,
+        context: &mut Context<'_>,
+    ) -> bool {
         self.eviction.follow(&self.crdt, &self.peers, context);
         self.eviction.tell(self.id, &self.peers, context);
-        if let Some(room) = room.filter(|_| self.may_free(context)) {
-            self.eviction.evict(&mut self.crdt, room, context);
+        if let Some(headroom) = headroom.filter(|_| self.may_free(context)) {
+            self.eviction.evict(&mut self.crdt, headroom, context);
         }
         self.crdt.has_open_batch()
     }
@@ -65,6 +69,9 @@ impl EventualReplica {
     fn may_free(&self, context: &Context<'_>) -> bool {
         let hands_over = self.standing.is_leaving()
             && self.peers.nodes().any(|node| context.peers.connected(node));
-        context.begun && !hands_over && !self.standing.is_corrupt() && self.has_room(context.config)
+        context.begun
+            && !hands_over
+            && !self.standing.is_corrupt()
+            && self.has_headroom(context.config)
     }
 }

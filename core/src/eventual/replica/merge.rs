@@ -1,4 +1,4 @@
-//! Merges the batches and pieces of other replicas, and logs them.
+//! Merges the batches and chunks of other replicas, and logs them.
 
 use alloc::borrow::Cow;
 
@@ -12,10 +12,10 @@ use crate::ids::NodeId;
 use crate::message::Eventual;
 
 impl EventualReplica {
-    pub(in crate::eventual) fn on_piece(
+    pub(in crate::eventual) fn on_chunk(
         &mut self,
         comparison: (NodeId, u64),
-        piece: &[u8],
+        chunk: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         if self.loan.is_out() {
@@ -26,7 +26,7 @@ impl EventualReplica {
         let (from, number) = comparison;
         let receiving = receiving(&self.peers, &self.rounds, context);
         let entry =
-            self.rounds.on_piece(from, number, piece, &mut self.crdt, receiving, context)?;
+            self.rounds.on_chunk(from, number, chunk, &mut self.crdt, receiving, context)?;
         self.log_merge(&BatchBytes::new(entry.into(), context), context);
         Ok(())
     }
@@ -39,7 +39,7 @@ impl EventualReplica {
     ) -> Result<(), Malformed> {
         let bytes = BatchBytes::new(bytes, context);
         let batch = bytes.as_ref();
-        if context.peers.rooms.is_overfull() && batch_stores(batch)? {
+        if context.peers.headrooms.is_overfull() && batch_stores(batch)? {
             // R19: anti-entropy brings its removals, and its data once there is memory.
             return Ok(());
         }
@@ -52,16 +52,16 @@ impl EventualReplica {
             receiving(&self.peers, &self.rounds, context),
         )? {
             self.log_merge(&bytes, context);
-            context.peers.rooms.note_stored(batch.len());
+            context.peers.headrooms.note_stored(batch.len());
         }
         self.backlog.report(from, actor_of_batch(batch)?);
         Ok(())
     }
 
-    /// Goes on with a batch or piece that waits for the removal of its orphans.
+    /// Goes on with a batch or chunk that waits for the removal of its orphans.
     pub(super) fn resume_merge(&mut self, context: &mut Context<'_>) {
         if let Some(entry) = self.crdt.resume_merge() {
-            context.peers.rooms.note_stored(entry.len());
+            context.peers.headrooms.note_stored(entry.len());
             self.log_merge(&BatchBytes::new(entry.into(), context), context);
         }
     }
@@ -77,7 +77,7 @@ impl EventualReplica {
         }
     }
 
-    /// Logs the entry of a batch or piece, if any, between the writes that it has caused.
+    /// Logs the entry of a batch or chunk, if any, between the writes that it has caused.
     fn log_merge(&mut self, entry: &BatchBytes<'_>, context: &mut Context<'_>) {
         self.close_batch(context);
         if !entry.as_ref().is_empty() {

@@ -9,7 +9,7 @@ use crate::message::{self, Finding, Message, Query, Question};
 use crate::time::Span;
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
-const MOST_HOLD: Span = Span::millis(1_000);
+const MAX_HOLD: Span = Span::millis(1_000);
 
 impl EventualReplica {
     /// Counts the peers that have all writes of this replica, or confirms those of a former writer.
@@ -20,23 +20,23 @@ impl EventualReplica {
         context: &mut Context<'_>,
     ) {
         self.close_batch(context);
-        let most = context.config.limits.waiting_reads;
+        let max = context.config.limits.waiting_reads;
         if self.snapshots.is_salvage() {
             return;
         }
         if let Question::Replicas { ticket, wanted, hold } = query.question {
             let query = Query { question: Question::Replicas { ticket, wanted, hold }, ..*query };
             let sequence = self.sequence();
-            let until = context.now.mono.plus(hold.min(MOST_HOLD));
+            let until = context.now.mono.plus(hold.min(MAX_HOLD));
             let synced = query.question.needs_sync().then(|| self.sync_everywhere(wanted, context));
             let wait = Wait { from, query, ticket, wanted, sequence, until, synced };
-            self.waiters.add_wait(wait, most);
+            self.waiters.add_wait(wait, max);
         } else if let Question::Holds(last) = query.question
             && self.trusted().is_some_and(|it| it.seen().without_gap(last.actor) >= last.sequence)
         {
             let reply = query.reply(Finding::Holds { node: context.config.node, last });
             let index = self.log.sync_all(context);
-            self.waiters.confirm(Confirmation { index, to: from, reply }, most);
+            self.waiters.confirm(Confirmation { index, to: from, reply }, max);
         }
     }
 
@@ -47,7 +47,7 @@ impl EventualReplica {
         if wanted > 0 && !context.all_sync() {
             let engine = context.config.engine;
             let question = Question::Holds(last);
-            let query = Query { partition: self.id, engine, life: context.life, question };
+            let query = Query { partition: self.id, engine, boot: context.boot, question };
             for peer in self.peers.iter().filter(|peer| !peer.has_synced(last.sequence)) {
                 message::send(&mut context.out.sends, peer.node().0, &Message::Query(query));
             }

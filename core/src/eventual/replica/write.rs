@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use super::EventualReplica;
 use crate::command::{self, Grant};
-use crate::context::read_queue::lacks_room;
+use crate::context::read_queue::lacks_headroom;
 use crate::context::{Context, Done, Request};
 use crate::crdt::{WriteApart, Writing};
 use crate::dots::Dot;
@@ -18,20 +18,20 @@ impl EventualReplica {
     /// Whether a write waits, because its reply may be large and has no room. No log has fixed its
     /// place, so only its own client waits with it.
     #[inline]
-    pub(super) fn awaits_room(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
+    pub(super) fn awaits_headroom(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
         let Request { origin, spec, keyspace, ref args, .. } = *request;
-        let room = &context.sessions.room;
+        let headroom = &context.sessions.headroom;
         spec.may_return_values(args)
-            && room.is_limited()
-            && command::largest_reply(spec, keyspace, args, self.crdt.view()) > room.small()
-            && lacks_room(origin, self.reply_bytes(), context)
+            && headroom.is_limited()
+            && command::largest_reply(spec, keyspace, args, self.crdt.view()) > headroom.small()
+            && lacks_headroom(origin, self.reply_bytes(), context)
     }
 
     pub(super) fn write(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
         let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
         // It may have waited behind others since its node admitted it.
-        if context.peers.rooms.is_overfull() && command::needs_memory(spec, args) {
-            return context.answer(self.id, origin, proto, |reply| reply.error(command::OOM));
+        if context.peers.headrooms.is_overfull() && command::needs_memory(spec, args) {
+            return context.reply_to(self.id, origin, proto, |reply| reply.error(command::OOM));
         }
         self.collect_reply(context);
         let before = spec.builds().then(|| self.crdt.live_memory());
@@ -39,14 +39,14 @@ impl EventualReplica {
         let keyspaces = context.ring.eventual_keyspaces().with(keyspace).0;
         let steps = steps_of(context.config);
         let writing = Writing { now, keyspaces, visited: &self.visited, steps };
-        let room = context.peers.rooms.storable.and_then(|free| usize::try_from(free).ok());
-        let room = room.map_or(Grant::ADMITTED, Grant::of_node);
-        let most = context.config.limits.result_bytes;
-        let reply = &mut Bounded::new(self.waiters.answers(), proto, most);
-        self.crdt.write_within(&request.command(), writing, room, reply);
+        let headroom = context.peers.headrooms.storable.and_then(|free| usize::try_from(free).ok());
+        let headroom = headroom.map_or(Grant::ADMITTED, Grant::of_node);
+        let max = context.config.limits.result_bytes;
+        let reply = &mut Bounded::new(self.waiters.replies(), proto, max);
+        self.crdt.write_within(&request.command(), writing, headroom, reply);
         self.note_growth(before, context);
         self.eviction.note(request, &self.crdt, context);
-        context.sessions.room.take(self.waiters.add(origin, level));
+        context.sessions.headroom.take(self.waiters.add(origin, level));
     }
 
     /// Takes a large change further, here or on another thread.
@@ -75,7 +75,7 @@ impl EventualReplica {
     #[inline]
     fn note_growth(&self, before: Option<usize>, context: &mut Context<'_>) {
         if let Some(before) = before {
-            context.peers.rooms.note_stored(self.crdt.live_memory().saturating_sub(before));
+            context.peers.headrooms.note_stored(self.crdt.live_memory().saturating_sub(before));
         }
     }
 
@@ -102,7 +102,7 @@ impl EventualReplica {
         let rest = self.crdt.take_late_reply();
         if !rest.is_empty() {
             self.waiters.extend_last(&rest);
-            context.sessions.room.take(rest.len());
+            context.sessions.headroom.take(rest.len());
         }
     }
 }

@@ -1,19 +1,19 @@
 //! Keeps transactions across partitions whole, whatever the clocks of their logs say.
 //!
 //! Batches run one after the other. The first one that locks any partition beyond its cut is the
-//! *limit*. Each earlier batch has all its locks, so its pieces can be applied even if they come
-//! later. A log that finishes the limit, or a later batch, is cut before that entry.
+//! *limit*. Each earlier batch has all its locks, so its write sets can be applied even if they
+//! come later. A log that finishes the limit, or a later batch, is cut before that entry.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use crate::command::{Piece, Step};
+use crate::command::{Step, WriteSet};
 use crate::ids::{BatchId, Index};
 use crate::store::Store;
 use crate::time::WallTime;
 
 /// A cut can move back by this many batches: minutes of them, at the highest rate.
-const MOST_FINISHED: usize = 1 << 16;
+const MAX_FINISHED: usize = 1 << 16;
 
 /// The batches around the cut of one log.
 #[derive(Debug, Default)]
@@ -26,8 +26,8 @@ pub(super) struct Batches {
     locked: BatchId,
     /// The last batch that has ended anywhere in the log.
     ended: BatchId,
-    /// The pieces beyond the cut of the batches up to that one.
-    pieces: BTreeMap<BatchId, Vec<u8>>,
+    /// The write sets beyond the cut of the batches up to that one.
+    write_sets: BTreeMap<BatchId, Vec<u8>>,
     /// Later batches that have asked for locks, and may write.
     open: BTreeSet<BatchId>,
     /// The first batch that writes here, and is too late.
@@ -48,18 +48,18 @@ impl Batches {
             Step::Lock(batch, _) if batch > self.locked && self.late.is_none() => {
                 self.open.insert(batch);
             }
-            Step::Finish(batch, Piece(piece)) => {
+            Step::Finish(batch, WriteSet(write_set)) => {
                 self.open.remove(&batch);
                 self.ended = self.ended.max(batch);
                 if index.is_none() && batch <= self.locked {
-                    self.pieces.entry(batch).or_insert_with(|| piece.to_vec());
+                    self.write_sets.entry(batch).or_insert_with(|| write_set.to_vec());
                 }
-                let Some(time) = Piece(piece).time() else { return };
+                let Some(time) = WriteSet(write_set).time() else { return };
                 if batch > self.locked || time > until {
                     self.late.get_or_insert(batch);
                 }
                 self.finished.extend(index.map(|index| (batch, index)));
-                if self.finished.len() > MOST_FINISHED {
+                if self.finished.len() > MAX_FINISHED {
                     let (oldest, _) = self.finished.pop_front().expect("there are many");
                     self.floor = self.floor.max((oldest, true));
                 }
@@ -84,11 +84,11 @@ impl Batches {
         (self.floor < (limit, true)).then(|| first.map_or(cut, |(_, index)| index.previous()))
     }
 
-    /// The piece for the locks at the cut. `None` if only partition 0 can know it.
-    pub(super) fn piece(&self, batch: BatchId, limit: Option<BatchId>) -> Option<&[u8]> {
+    /// The write set for the locks at the cut. `None` if only partition 0 can know it.
+    pub(super) fn write_set(&self, batch: BatchId, limit: Option<BatchId>) -> Option<&[u8]> {
         if limit.is_some_and(|limit| batch >= limit) {
             return Some(&[]);
         }
-        self.pieces.get(&batch).map(Vec::as_slice)
+        self.write_sets.get(&batch).map(Vec::as_slice)
     }
 }

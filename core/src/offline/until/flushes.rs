@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::command::{self, Effect, Step};
 use crate::entry::Operations;
-use crate::ids::{BatchId, Index, Life, NodeId, Term};
+use crate::ids::{BatchId, Boot, Index, NodeId, Term};
 use crate::placement::KeyspaceSet;
 use crate::time::WallTime;
 use crate::wal::LoggedEntry;
@@ -33,7 +33,7 @@ pub(super) struct Search {
     /// Each with the offset that its time still includes, if that is known.
     found: Vec<(Flush, Option<i64>)>,
     /// The place in `found` of the first attempt at each forwarded flush.
-    attempts: BTreeMap<(NodeId, Life, u64), usize>,
+    attempts: BTreeMap<(NodeId, Boot, u64), usize>,
 }
 
 impl Search {
@@ -48,14 +48,14 @@ impl Search {
             }
             let mut flush = Flush { term, index, place, keyspaces, batch: None, at: stamp.wall() };
             let mut skew = self.skew;
-            if let Ok(Step::Finish(batch, piece)) = Step::take(operation.bytes) {
-                let at = piece.time().expect("it has a command");
+            if let Ok(Step::Finish(batch, write_set)) = Step::take(operation.bytes) {
+                let at = write_set.time().expect("it has a command");
                 flush.batch = Some(batch);
                 flush.at = at;
                 skew = Some(0);
             } else if let Some(sender) = operation.forwarded {
                 // After a failover, a node sends it again. Any one attempt may be the applied one.
-                let name = (sender.node, sender.sequence.life, sender.sequence.number);
+                let name = (sender.node, sender.sequence.boot, sender.sequence.number);
                 let first = *self.attempts.entry(name).or_insert(self.found.len());
                 if let Some((first, its_skew)) = self.found.get(first) {
                     flush.at = first.at;

@@ -15,7 +15,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::choice::is_majority;
-use super::{Choice, Content, Keys, Verdict, pieces};
+use super::{Choice, Content, Keys, Verdict, write_sets};
 use crate::command::stored_ring;
 use crate::config::EngineConfig;
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
@@ -30,7 +30,7 @@ use timeline::{Goal, Timeline, UNCERTAIN_MS};
 pub use undo::{FlushHistory, NoUndo, Rescue, Undo, WhichFlush};
 
 /// Passes the readable bytes of a file of a source to a function: a segment at once, a snapshot in
-/// any pieces. Sources count from 0, in the order of [`History::add_source`].
+/// any write sets. Sources count from 0, in the order of [`History::add_source`].
 pub type Fetch<'a> = &'a mut dyn FnMut(usize, FileId, &mut dyn FnMut(&[u8]));
 
 /// The logs of the consensus partitions around one time.
@@ -117,7 +117,7 @@ impl History {
     ) {
         let source = self.sources.len();
         let goal = self.goal;
-        let is_wanted = |id| id <= PartitionId::MOST && !ring.is_eventual(id);
+        let is_wanted = |id| id <= PartitionId::MAX && !ring.is_eventual(id);
         let stretches = stretch::find((source, files), is_wanted, fetch);
         let mut cursors = Vec::new();
         for stretch in &stretches {
@@ -194,10 +194,10 @@ impl History {
             cursors.into_iter().zip(cuts).map(|(Cursor { stretch, at, end, state }, cut)| {
                 let (mut store, stamp) = state.0.finish();
                 let is_sound = state.1 && at == end;
-                if let Some(piece) =
-                    store.locks().and_then(|it| self.batches(cut).piece(it.batch, cut.limit))
+                if let Some(write_set) =
+                    store.locks().and_then(|it| self.batches(cut).write_set(it.batch, cut.limit))
                 {
-                    pieces::finish(&mut store, piece);
+                    write_sets::finish(&mut store, write_set);
                 }
                 let content = Content::Consensus(Box::new(store), stamp);
                 (stretch.partition, Keys { content, is_sound })

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::batches::Batches;
-use crate::command::{self, Effect, Piece, Step};
+use crate::command::{self, Effect, Step, WriteSet};
 use crate::entry::Operations;
 use crate::ids::{BatchId, Index};
 use crate::placement::KeyspaceSet;
@@ -25,10 +25,10 @@ pub(super) struct Goal {
 }
 
 impl Goal {
-    /// Whether a piece flushes wanted keys in the last second, or later.
-    fn avoids(self, piece: Piece<'_>) -> bool {
-        piece.time().is_some_and(|at| self.until.ahead_of(at) < UNCERTAIN_MS)
-            && Effect::of_piece(piece).flushes_any(self.keyspaces)
+    /// Whether a write set flushes wanted keys in the last second, or later.
+    fn avoids(self, write_set: WriteSet<'_>) -> bool {
+        write_set.time().is_some_and(|at| self.until.ahead_of(at) < UNCERTAIN_MS)
+            && Effect::of_write_set(write_set).flushes_any(self.keyspaces)
     }
 }
 
@@ -59,9 +59,9 @@ pub(super) struct Timeline {
 impl Timeline {
     pub(super) fn new(index: Index, store: &Store, stamp: Stamp, goal: Goal) -> Self {
         let ends = stamp.wall().shifted(-store.leader_skew());
-        let kept = Piece::all_kept(store).into_iter();
+        let kept = WriteSet::all_kept(store).into_iter();
         let flushes =
-            kept.filter(|&(id, batch)| goal.avoids(Piece(&Piece::kept(store, id, batch))));
+            kept.filter(|&(id, batch)| goal.avoids(WriteSet(&WriteSet::kept(store, id, batch))));
         Self {
             begins: (index > Index(0)).then_some(ends),
             base: index,
@@ -113,15 +113,15 @@ impl Timeline {
             let mut latest = until;
             match step {
                 // All partitions have to agree on a batch, so only its own time counts.
-                Step::Finish(_, piece) if piece.time().is_some_and(|at| at <= until) => {
-                    if goal.avoids(piece) {
+                Step::Finish(_, write_set) if write_set.time().is_some_and(|at| at <= until) => {
+                    if goal.avoids(write_set) {
                         latest = until.shifted(-UNCERTAIN_MS);
                         self.avoids_flush = true;
                     }
-                    is_due |=
-                        (self.avoids_flush || self.ends <= until) && Effect::of_piece(piece).writes;
+                    is_due |= (self.avoids_flush || self.ends <= until)
+                        && Effect::of_write_set(write_set).writes;
                 }
-                Step::Keep(batch, _, piece) if goal.avoids(piece) => {
+                Step::Keep(batch, _, write_set) if goal.avoids(write_set) => {
                     self.decided_flushes.insert(batch);
                 }
                 Step::Lock(..) | Step::Finish(..) | Step::Keep(..) | Step::Reply(_) => {}

@@ -2,7 +2,7 @@
 //!
 //! **Invariant: each partition yields exactly what the flush took from it, or the undo fails.** Its
 //! log is replayed through the flush, which sets the keys aside. Times only tell which flush is
-//! meant, so no racing write is missed, not even one of the same entry or piece.
+//! meant, so no racing write is missed, not even one of the same entry or write set.
 //!
 //! One replica is enough, since a term and an index determine all entries before them. The log
 //! after the flush may be gone.
@@ -127,7 +127,7 @@ impl FlushHistory {
     ) {
         let source = self.sources.len();
         let has_keys =
-            |id| id != PartitionId::RING && id <= PartitionId::MOST && !ring.is_eventual(id);
+            |id| id != PartitionId::RING && id <= PartitionId::MAX && !ring.is_eventual(id);
         let is_wanted = |id| has_keys(id) || id == PartitionId::RING_COPY;
         let all = stretch::find((source, files), is_wanted, fetch).into_iter();
         let (stretches, rings): (Vec<_>, Vec<_>) = all.partition(|it| has_keys(it.partition));
@@ -203,7 +203,7 @@ impl FlushHistory {
         let keys = cursors.into_iter().map(|Cursor { stretch, at, end, state }| {
             let (replay, is_sound, first) = state;
             let (mut store, stamp) = replay.finish();
-            // WATCH may abort a transaction with a flush. A piece is decided.
+            // WATCH may abort a transaction with a flush. A write set is decided.
             let is_as_logged = store.end_rescue(undo.keyspaces) || first.batch.is_none();
             // Locks belong to a later batch, which must not be finished.
             if store.has_locks() {
@@ -272,7 +272,7 @@ impl FlushHistory {
             let stands = |it: &&Flush| !newer().any(|log| log.contradicts((it.term, it.index)));
             all.extend(flushes.iter().filter(stands).map(|it| ((it.index, it.place), *it)));
         }
-        // A new leader may log a piece again, without effect.
+        // A new leader may log a write set again, without effect.
         let mut batches = BTreeSet::new();
         all.into_values().filter(|it| it.batch.is_none_or(|batch| batches.insert(batch))).collect()
     }

@@ -19,8 +19,8 @@ impl Dice {
     }
 
     /// Any table, sites and factor. Rows may be empty, repeat nodes and name unknown nodes.
-    fn case(&mut self, most_nodes: usize, most_partitions: usize) -> (Table, Vec<Site>, usize) {
-        let nodes = 1 + self.below(most_nodes);
+    fn case(&mut self, max_nodes: usize, max_partitions: usize) -> (Table, Vec<Site>, usize) {
+        let nodes = 1 + self.below(max_nodes);
         let zones = 1 + self.below(5);
         let weights = 1 + self.below(5);
         let mut sites = sites(1, nodes as u32, 1);
@@ -29,7 +29,7 @@ impl Dice {
             site.weight = [100, 50, 400, 1, 10_000][self.below(weights)];
         }
         let named = 1 + self.below(nodes + 2);
-        let table = (0..=self.below(most_partitions))
+        let table = (0..=self.below(max_partitions))
             .map(|_| (0..self.below(8)).map(|_| NodeId(1 + self.below(named) as u32)).collect())
             .collect();
         (table, sites, 1 + self.below(nodes))

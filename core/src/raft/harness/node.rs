@@ -7,13 +7,13 @@ use crate::bytes::Reader;
 use crate::config::EngineConfig;
 use crate::entry::{self, Kind};
 use crate::event::Event;
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Boot, Index, NodeId, Term};
 use crate::message::{self, InstallSnapshot, Message};
 use crate::outputs::Buffers;
 use crate::peers::Peers;
 use crate::quorum::Config;
 use crate::raft::{Context, Leading, Progress, Raft, State};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::time::{Instant, Span, Stamp};
 
 /// Messages with their receivers.
@@ -31,8 +31,8 @@ pub struct Node {
     /// The round that the last read asked for; 0 if there was none.
     pub(super) round: u64,
     pub(super) config: EngineConfig,
-    chance: Chance,
-    life: Life,
+    rng: Rng,
+    boot: Boot,
     /// The last snapshot sent: to which node, in which term, up to which entry.
     snapshot: Option<(NodeId, Term, Index)>,
     sends: Buffers,
@@ -54,8 +54,8 @@ impl Node {
             now,
             round: 0,
             config,
-            chance: Chance::new(Seed::from_number(seed + u64::from(id.0)), 0),
-            life: Life::new(0, 0),
+            rng: Rng::new(Seed::from_number(seed + u64::from(id.0)), 0),
+            boot: Boot::new(0, 0),
             snapshot: None,
             sends: Buffers::default(),
             events: Vec::new(),
@@ -81,7 +81,7 @@ impl Node {
         for other in heard {
             self.peers.hear(*other, None, self.now);
         }
-        self.life = Life::new(self.life.number() + 1, 0);
+        self.boot = Boot::new(self.boot.number() + 1, 0);
         self.load()
     }
 
@@ -128,11 +128,11 @@ impl Node {
     fn parts(&mut self) -> (&mut Raft, Context<'_, Disk>) {
         let context = Context {
             now: self.now,
-            life: self.life,
+            boot: self.boot,
             config: &self.config,
             keeps_lineage: false,
             peers: &self.peers,
-            chance: &mut self.chance,
+            rng: &mut self.rng,
             journal: &mut self.disk,
             sends: &mut self.sends,
             events: &mut self.events,
@@ -144,7 +144,7 @@ impl Node {
     pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> Sent {
         let (message, _) = message::decode(frame).ok().flatten().expect("a node has sent it");
         if let Message::Relay(relay) = message {
-            let is_meant = relay.life == self.life;
+            let is_meant = relay.boot == self.boot;
             return if is_meant { self.receive(from, relay.frame) } else { Sent::new() };
         }
         self.turn(|raft, context| match message {

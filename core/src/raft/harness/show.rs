@@ -54,8 +54,8 @@ pub fn message(frame: &[u8]) -> String {
         }
         Message::RequestVoteReply(reply) => {
             let name = if reply.pre { "PreVoteReply" } else { "RequestVoteReply" };
-            let answer = if reply.granted { "granted" } else { "refused" };
-            format!("{name} term={} {answer}", reply.term.0)
+            let response = if reply.granted { "granted" } else { "refused" };
+            format!("{name} term={} {response}", reply.term.0)
         }
         Message::InstallSnapshot(snapshot) => {
             let last = at(snapshot.index, snapshot.index_term);
@@ -67,7 +67,7 @@ pub fn message(frame: &[u8]) -> String {
         Message::Resigned { term, .. } => format!("Resigned term={}", term.0),
         Message::Blank { ask, .. } => format!("Blank{}", flag(ask, " ask")),
         Message::Relay(relay) => {
-            format!("{} for life {}", self::message(relay.frame), relay.life.number())
+            format!("{} for life {}", self::message(relay.frame), relay.boot.number())
         }
         other => unreachable!("consensus sends no {other:?}"),
     }

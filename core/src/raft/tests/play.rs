@@ -17,7 +17,7 @@ type Link = (NodeId, NodeId);
 type Played = Result<(), String>;
 
 /// Turns after which nodes that still have something to do never come to rest.
-const MOST_TURNS: usize = 10_000;
+const MAX_TURNS: usize = 10_000;
 
 /// Plays a story; returns what happened, or with it the reason why the story fails.
 pub(super) fn play(story: &str) -> Result<String, String> {
@@ -234,7 +234,7 @@ impl Cluster {
         let named: Vec<NodeId> = nodes.iter().map(|node| id(node)).collect::<Result<_, _>>()?;
         let among = |node: &NodeId| named.is_empty() || named.contains(node);
         let quiet = core::mem::replace(&mut self.quiet, true);
-        for _ in 0..MOST_TURNS {
+        for _ in 0..MAX_TURNS {
             let dirty = self.nodes.iter().find(|it| it.up && it.is_dirty() && among(&it.id));
             let waiting = self.links.keys().find(|(from, to)| among(from) && among(to));
             if let Some(node) = dirty.map(|it| it.id) {
@@ -252,7 +252,7 @@ impl Cluster {
     /// Time passes for one node.
     fn tick(&mut self, node: NodeId, time: Span) -> Played {
         let until = self.node_or_down(node)?.now.plus(time);
-        for _ in 0..MOST_TURNS {
+        for _ in 0..MAX_TURNS {
             let it = self.node_or_down(node)?;
             let Some(at) = it.deadline().filter(|at| it.up && *at <= until) else {
                 it.now = it.now.max(until);

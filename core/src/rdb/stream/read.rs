@@ -6,7 +6,7 @@ use crate::bytes::Malformed;
 use crate::rdb::packed::Packed;
 use crate::rdb::stream::{DELETED, NEVER, SAME_NAMES, UNKNOWN};
 use crate::rdb::{
-    Consumer, ConsumerGroup, EntryFields, Form, Pending, Piece, Sink, Source, StreamId,
+    Chunk, Consumer, ConsumerGroup, EntryFields, Form, Pending, Sink, Source, StreamId,
     StreamState, ensure,
 };
 
@@ -29,7 +29,7 @@ pub(in crate::rdb) fn read<S: Sink>(
     }
     let is_count = (len..=i64::MAX.cast_unsigned()).contains(&state.entries_added);
     ensure(len == entries.count && entries.last <= last_id && is_count)?;
-    sink.take(Piece::Stream(state))?;
+    sink.take(Chunk::Stream(state))?;
     (0..source.length()?).try_for_each(|_| read_group(source, form, sink))?;
     if form >= Form::Stream4 { skip_producers(source, sink) } else { Ok(()) }
 }
@@ -82,7 +82,7 @@ impl StreamNodes {
                 ensure(count > 0 && id > self.last)?;
                 self.count += 1;
                 self.last = id;
-                sink.take(Piece::Entry(id, fields))?;
+                sink.take(Chunk::Entry(id, fields))?;
             }
         }
         Ok(ensure(node.is_empty() && self.count - before == live)?)
@@ -95,19 +95,19 @@ fn read_group<S: Sink>(source: &mut Source<'_>, form: Form, sink: &mut S) -> Res
     let read = if form >= Form::Stream2 { source.length()? } else { UNKNOWN };
     ensure(read == UNKNOWN || i64::try_from(read).is_ok())?;
     let entries_read = (read != UNKNOWN).then_some(read);
-    sink.take(Piece::ConsumerGroup(ConsumerGroup { name: &name, last_id, entries_read }))?;
+    sink.take(Chunk::ConsumerGroup(ConsumerGroup { name: &name, last_id, entries_read }))?;
     let mut unowned = Unowned::read(source)?;
     for _ in 0..source.length()? {
         let name = source.string(sink)?;
         let seen_at = source.millis()?;
         let active = if form >= Form::Stream3 { source.millis()? } else { seen_at };
         let active_at = (active != NEVER).then_some(active);
-        sink.take(Piece::Consumer(Consumer { name: &name, seen_at, active_at }))?;
-        (0..source.length()?).try_for_each(|_| sink.take(Piece::Pending(unowned.take(source)?)))?;
+        sink.take(Chunk::Consumer(Consumer { name: &name, seen_at, active_at }))?;
+        (0..source.length()?).try_for_each(|_| sink.take(Chunk::Pending(unowned.take(source)?)))?;
     }
     if form >= Form::Stream5 {
         (0..source.length()?)
-            .try_for_each(|_| sink.take(Piece::Released(unowned.take(source)?)))?;
+            .try_for_each(|_| sink.take(Chunk::Released(unowned.take(source)?)))?;
     }
     Ok(ensure(unowned.0.iter().all(|(_, is_taken)| *is_taken))?)
 }

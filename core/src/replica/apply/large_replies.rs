@@ -11,14 +11,14 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::command::{self, Applying, Found, LongCommand, Originals, Queued};
-use crate::context::read_queue::{push_twin, room_for};
+use crate::context::read_queue::{headroom_for, push_twin};
 use crate::context::{Context, Origin};
 use crate::effort;
 use crate::entry::Forwarded;
 use crate::ids::PartitionId;
 use crate::message::CommandName;
-use crate::replica::apply::{NextOperation, tell_answer};
-use crate::replica::forwarding::LARGE_ANSWER;
+use crate::replica::apply::{NextOperation, tell_reply};
+use crate::replica::forwarding::LARGE_REPLY;
 use crate::replica::{Outbox, Replica, Waiter};
 use crate::resp::{Proto, Reply};
 use crate::session::LOST;
@@ -27,7 +27,7 @@ use crate::time::Stamp;
 
 /// A twin takes this many bytes at least, and as many times the bytes of its operation. A smaller
 /// reply is cheaper to keep.
-const LEAST_BYTES: usize = 4 << 10;
+const MIN_BYTES: usize = 4 << 10;
 const OPERATION_COPIES: usize = 4;
 
 /// The twin of the last write that has needed one.
@@ -48,7 +48,7 @@ impl Receivers<'_> {
 
     /// The receiver itself. A write with a number of this node has it in the outbox.
     pub(in crate::replica) fn origin(self, outbox: &mut Outbox, context: &Context<'_>) -> Origin {
-        let own = self.forwarded.filter(|it| it.is_of(context.config.node, context.life));
+        let own = self.forwarded.filter(|it| it.is_of(context.config.node, context.boot));
         own.and_then(|it| outbox.origin_of_write(it.sequence.number)).unwrap_or(self.waiter.origin)
     }
 }
@@ -65,18 +65,18 @@ impl Twin {
         outbox: &mut Outbox,
         context: &Context<'_>,
     ) {
-        if !context.sessions.room.is_limited() {
+        if !context.sessions.headroom.is_limited() {
             return;
         }
         let NextOperation { bytes: op, applying, .. } = operation;
         let origin = receivers.origin(outbox, context);
-        let most = context.config.limits.result_bytes;
-        let room = room_for(origin, context).max(LEAST_BYTES + OPERATION_COPIES * op.len());
+        let max = context.config.limits.result_bytes;
+        let headroom = headroom_for(origin, context).max(MIN_BYTES + OPERATION_COPIES * op.len());
         if origin != Origin::None
-            && room < most
-            && room < command::largest_reply(write.spec, write.keyspace, &write.args, store)
+            && headroom < max
+            && headroom < command::largest_reply(write.spec, write.keyspace, &write.args, store)
         {
-            let twin = LongCommand::twin((op, write), (receivers.proto(), most), applying, store);
+            let twin = LongCommand::twin((op, write), (receivers.proto(), max), applying, store);
             self.0 = twin.map(|twin| (applying.version, Box::new(twin)));
         }
     }
@@ -92,10 +92,10 @@ impl Twin {
         reply: &Reply<'_>,
         store: &Store,
     ) {
-        if reply.bytes_len() > LEAST_BYTES + OPERATION_COPIES * op.len() {
+        if reply.bytes_len() > MIN_BYTES + OPERATION_COPIES * op.len() {
             let twin =
                 originals.into_twin(op, (applying, stamp), (reply.bytes(), reply.proto()), store);
-            self.0 = twin.map(|twin| (applying.version, Box::new(twin.within(reply.most()))));
+            self.0 = twin.map(|twin| (applying.version, Box::new(twin.within(reply.max()))));
         }
     }
 
@@ -113,9 +113,9 @@ pub(super) fn originals_for(
     store: &Store,
     context: &Context<'_>,
 ) -> Option<Box<Originals>> {
-    let room = &context.sessions.room;
-    let may_wait = room.is_limited();
-    (may_wait && origin != Origin::None && room_for(origin, context) <= room.small())
+    let headroom = &context.sessions.headroom;
+    let may_wait = headroom.is_limited();
+    (may_wait && origin != Origin::None && headroom_for(origin, context) <= headroom.small())
         .then(|| Originals::new(op, store).into())
 }
 
@@ -124,11 +124,11 @@ pub(super) fn originals_for(
 #[cold]
 pub(super) fn is_on_its_way(partition: PartitionId, origin: Origin, context: &Context<'_>) -> bool {
     let name_of = |origin| match origin {
-        Origin::Peer { node, life, id, .. } => Some((node, CommandName { partition, life, id })),
+        Origin::Peer { node, boot, id, .. } => Some((node, CommandName { partition, boot, id })),
         Origin::None | Origin::Client(_) | Origin::Engine(..) => None,
     };
     let Some(name @ (node, command)) = name_of(origin) else { return false };
-    context.lines.is_answering(node, command)
+    context.lines.is_replying(node, command)
         || context.read_queue.twins_of(partition).any(|twin| name_of(twin) == Some(name))
 }
 
@@ -142,34 +142,34 @@ impl Replica {
         effort::reply(bytes);
     }
 
-    /// Like [`Replica::answer_write`], for a reply of any size. It may take the `answer` away.
+    /// Like [`Replica::reply_to_write`], for a reply of any size. It may take the `reply` away.
     #[cold]
-    pub(super) fn answer_large_write(
+    pub(super) fn reply_to_large_write(
         &mut self,
         receivers: Receivers<'_>,
-        answer: &mut Vec<u8>,
+        reply: &mut Vec<u8>,
         (version, twin): (Version, Option<Box<LongCommand>>),
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        self.count_reply(answer.len(), context);
+        self.count_reply(reply.len(), context);
         let origin = receivers.origin(outbox, context);
         let twin = twin.filter(|twin| {
             origin != Origin::None
-                && answer.len() > room_for(origin, context).max(twin.own_memory())
+                && reply.len() > headroom_for(origin, context).max(twin.own_memory())
         });
         if let Some(Forwarded { node, sequence, .. }) = *receivers.forwarded {
-            let is_kept = answer.len() <= context.sessions.room.portion().max(LARGE_ANSWER);
-            let kept = if is_kept { &answer[..] } else { LOST };
-            self.answers.record(node, sequence, kept, version);
-            context.sessions.room.take(kept.len());
+            let is_kept = reply.len() <= context.sessions.headroom.portion().max(LARGE_REPLY);
+            let kept = if is_kept { &reply[..] } else { LOST };
+            self.replies.record(node, sequence, kept, version);
+            context.sessions.headroom.take(kept.len());
         }
         let Some(twin) = twin else {
-            if answer.len() > context.large_item() {
-                return self.hand_over(receivers, core::mem::take(answer), outbox, context);
+            if reply.len() > context.large_item() {
+                return self.hand_over(receivers, core::mem::take(reply), outbox, context);
             }
             let Receivers { waiter, forwarded } = receivers;
-            return tell_answer(&self.base, *waiter, *forwarded, answer, outbox, context);
+            return tell_reply(&self.base, *waiter, *forwarded, reply, outbox, context);
         };
         match (origin, *receivers.forwarded) {
             // That node applies the write too, and then has a twin of its own.
@@ -179,31 +179,31 @@ impl Replica {
             (_, Some(own)) => _ = outbox.finish_write(own.sequence.number, 0, context),
         }
         let name = (self.base.id, self.long_commands.begin(context));
-        push_twin(twin, answer.len(), origin, name, context);
+        push_twin(twin, reply.len(), origin, name, context);
     }
 
-    /// Like [`tell_answer`], but the receiver gets the buffer itself. No permit covers this reply,
+    /// Like [`tell_reply`], but the receiver gets the buffer itself. No permit covers this reply,
     /// so it must have no further copies.
     fn hand_over(
         &self,
         Receivers { waiter, forwarded }: Receivers<'_>,
-        mut answer: Vec<u8>,
+        mut reply: Vec<u8>,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let own = forwarded.filter(|it| it.is_of(context.config.node, context.life));
+        let own = forwarded.filter(|it| it.is_of(context.config.node, context.boot));
         let own = own.filter(|_| !self.base.is_corrupt());
-        let own = own.and_then(|it| outbox.finish_write(it.sequence.number, answer.len(), context));
+        let own = own.and_then(|it| outbox.finish_write(it.sequence.number, reply.len(), context));
         let origin = match own {
             Some(origin) => {
-                tell_answer(&self.base, *waiter, None, &answer, outbox, context);
+                tell_reply(&self.base, *waiter, None, &reply, outbox, context);
                 origin
             }
-            None if context.withholds(waiter.origin, answer.len()) => return,
+            None if context.withholds(waiter.origin, reply.len()) => return,
             None if waiter.origin == Origin::None => return,
             None => waiter.origin,
         };
-        answer.shrink_to_fit();
-        context.answer_long(origin, origin.prepare(self.base.id, answer, Found::default()));
+        reply.shrink_to_fit();
+        context.reply_to_long(origin, origin.prepare(self.base.id, reply, Found::default()));
     }
 }

@@ -8,14 +8,14 @@
 //! Nor does it apply anything while a read or a draft borrows a whole keyspace, or while a long
 //! call of a script or transaction is away.
 //!
-//! Long answers are not copied within a turn either. The other thread also encodes them for the
+//! Long replies are not copied within a turn either. The other thread also encodes them for the
 //! node that forwarded the command, and that node decodes them on another thread.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, Detour, LongCall, LongCommand, LongPiece, LongResult, Reading};
+use crate::command::{self, Detour, LongCall, LongCommand, LongResult, LongWriteSet, Reading};
 use crate::context::{Context, Done, Origin, Request, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::{PartitionId, Term};
@@ -100,9 +100,9 @@ impl LongCommands {
             return context.out.work.push(work);
         };
         let call = LargeCall { partition, script, work };
-        let rooms = &mut context.peers.rooms;
+        let headrooms = &mut context.peers.headrooms;
         let node = context.config.node;
-        rooms.large_calls.add(call, bytes, [node; 2], &mut rooms.permits, context.now.mono);
+        headrooms.large_calls.add(call, bytes, [node; 2], &mut headrooms.permits, context.now.mono);
     }
 
     /// Holds a script until it has its turn for a reply of `bytes`, here and at the node of its
@@ -122,8 +122,14 @@ impl LongCommands {
         let here = context.config.node;
         let receiver = if let Origin::Peer { node, .. } = origin { node } else { here };
         let call = LargeCall { partition, script, work };
-        let rooms = &mut context.peers.rooms;
-        rooms.large_calls.add(call, bytes, [here, receiver], &mut rooms.permits, context.now.mono);
+        let headrooms = &mut context.peers.headrooms;
+        headrooms.large_calls.add(
+            call,
+            bytes,
+            [here, receiver],
+            &mut headrooms.permits,
+            context.now.mono,
+        );
     }
 
     /// A command begins that takes longer than a turn may. Returns its number.
@@ -184,7 +190,7 @@ impl Replica {
         }
         let is_busy = context.read_queue.slow_query.is_running();
         if is_busy && command::is_slow_step(spec, &request.args) {
-            return Found::Answer(command::SEARCH_LATER.to_vec(), <_>::default());
+            return Found::ForwardReply(command::SEARCH_LATER.to_vec(), <_>::default());
         }
         let skew =
             if command::shows_moment(spec) { self.noting.skew(&self.base, context) } else { 0 };
@@ -194,7 +200,7 @@ impl Replica {
         Found::Long(Box::new(command))
     }
 
-    /// Lets another thread run a command and prepare the answer. Returns the number of its result.
+    /// Lets another thread run a command and prepare the reply. Returns the number of its result.
     pub(in crate::replica) fn run_apart(
         &mut self,
         command: Box<LongCommand>,
@@ -227,10 +233,10 @@ impl Replica {
             Some(Running { number, version, waiter, forwarded, next, twin });
     }
 
-    /// The same for a piece of a transaction across partitions.
+    /// The same for a write set of a transaction across partitions.
     pub(super) fn finish_apart(
         &mut self,
-        mut piece: Box<LongPiece>,
+        mut write_set: Box<LongWriteSet>,
         waiter: Waiter,
         next: Place,
         context: &mut Context<'_>,
@@ -239,8 +245,8 @@ impl Replica {
         let partition = self.base.id;
         let number = self.long_commands.begin(context);
         context.out.work.push(Work::new(move || {
-            let visited = piece.run();
-            Done::Piece { partition, number, piece, visited }
+            let visited = write_set.run();
+            Done::WriteSet { partition, number, write_set, visited }
         }));
         let running = Running {
             number,
@@ -253,11 +259,16 @@ impl Replica {
         self.long_commands.running = Some(running);
     }
 
-    /// That piece has run.
-    pub(crate) fn on_piece_done(&mut self, number: u64, piece: LongPiece, visited: usize) {
+    /// That write set has run.
+    pub(crate) fn on_write_set_done(
+        &mut self,
+        number: u64,
+        write_set: LongWriteSet,
+        visited: usize,
+    ) {
         if let Some(running) = self.long_commands.running.take_if(|it| it.number == number) {
             self.note_work(visited);
-            self.applying.resume(piece.rejoin(&mut self.base.store), running.next);
+            self.applying.resume(write_set.rejoin(&mut self.base.store), running.next);
         }
     }
 
@@ -289,12 +300,12 @@ impl Replica {
             return;
         };
         self.note_work(result.visited);
-        let (mut answer, batch) = result.rejoin(&mut self.base.store);
+        let (mut reply, batch) = result.rejoin(&mut self.base.store);
         self.applying.resume(batch, running.next);
         let receivers = Receivers { waiter: &running.waiter, forwarded: &running.forwarded };
-        self.answer_large_write(
+        self.reply_to_large_write(
             receivers,
-            &mut answer,
+            &mut reply,
             (running.version, running.twin),
             outbox,
             context,

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::{BufferPool, Reader};
-use crate::command::{self, Applied, BeforeReturn, LongCommand, LongPiece, Step};
+use crate::command::{self, Applied, BeforeReturn, LongCommand, LongWriteSet, Step};
 use crate::config::EngineConfig;
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
@@ -28,7 +28,7 @@ use crate::raft::Log;
 use crate::replica::apply::large_replies::{Receivers, Twin, is_on_its_way};
 use crate::replica::apply::urgency::Urgency;
 use crate::replica::base::Base;
-use crate::replica::forwarding::{LARGE_ANSWER, Outbox, Verdict};
+use crate::replica::forwarding::{LARGE_REPLY, Outbox, Verdict};
 use crate::replica::read::changes::version_of;
 use crate::replica::read::reads::Position;
 use crate::replica::write::step_down;
@@ -161,8 +161,8 @@ impl Replica {
     /// Applies committed entries, and answers the commands that waited for them. It stops where a
     /// write runs outside of turns, or where the turn has no time left, and goes on there later.
     pub(super) fn apply(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let most = context.config.limits.write_steps;
-        while self.is_behind() && context.visited.get() <= most {
+        let max = context.config.limits.write_steps;
+        while self.is_behind() && context.visited.get() <= max {
             let index = self.base.applied.next();
             let (term, bytes) =
                 self.base.raft.log.entry(index).expect("what is not applied is held");
@@ -279,7 +279,7 @@ impl Replica {
         let leads = u64::from(self.base.raft.leads());
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.base.store.snapshot_in_progress() { 2 } else { 1 };
-        let mut answer = core::mem::take(context.scratch);
+        let mut response = core::mem::take(context.scratch);
         let first_place = place;
         let visited_before = context.visited.get();
         while !self.long_commands.has_write() {
@@ -287,7 +287,7 @@ impl Replica {
             let position = Position { index, place: place.number };
             self.backlog.reach(position, context);
             prefetch(place.number, &body[place.start..], &self.base.store);
-            if !self.look_up_beside(&mut answer, position, context) {
+            if !self.look_up_beside(&mut response, position, context) {
                 self.applying.place = Some(place);
                 break;
             }
@@ -299,15 +299,15 @@ impl Replica {
             let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
             // A node may send a write again, so the log may hold it twice.
             if let Some(forwarded) = forwarded
-                && let verdict = self.answers.judge(forwarded.node, forwarded.sequence)
+                && let verdict = self.replies.judge(forwarded.node, forwarded.sequence)
                 && verdict != Verdict::Fresh
             {
-                self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
+                self.reply_to_unapplied(verdict, waiter, forwarded, outbox, context);
                 place = next;
                 continue;
             }
-            self.answer_earlier_reads(&waiter, forwarded, outbox, context);
-            let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
+            self.reply_to_earlier_reads(&waiter, forwarded, outbox, context);
+            let mut reply = reply_for(&waiter, forwarded, &mut response, context.config);
             let version = version_of(index, place.number);
             let before = context.visited.get();
             let applying = command::Applying { now, version, steps, visited: context.visited };
@@ -317,11 +317,11 @@ impl Replica {
                 Applied::Whole(expired) => {
                     self.count_items(before, weight, context);
                     if reply.is_spent() {
-                        self.count_reply(reply.most(), context);
+                        self.count_reply(reply.max(), context);
                     }
                     context.counts.expired += u64::from(expired) * leads;
                     self.authors.name_author(&self.base, waiter.origin, version, context);
-                    self.answer_write(receivers, &mut answer, version, outbox, context);
+                    self.reply_to_write(receivers, &mut response, version, outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later | Applied::Script => {
@@ -339,7 +339,7 @@ impl Replica {
             }
             place = next;
         }
-        *context.scratch = answer;
+        *context.scratch = response;
         self.applying.parts = parts;
         self.end_batch(first_place, place, visited_before, context);
     }
@@ -356,8 +356,8 @@ impl Replica {
     ) {
         let LongOperation { batch, range, proto } = operation;
         if Step::take(&batch[range.clone()]).is_ok() {
-            let piece = LongPiece::new(batch, range, applying, &self.base.store);
-            self.finish_apart(piece.into(), *receivers.waiter, next, context);
+            let write_set = LongWriteSet::new(batch, range, applying, &self.base.store);
+            self.finish_apart(write_set.into(), *receivers.waiter, next, context);
         } else {
             let command = LongCommand::write(batch, range, proto, applying, &self.base.store);
             self.write_apart(command, applying.version, receivers, next, context);
@@ -367,7 +367,7 @@ impl Replica {
     /// A write is applied next. Answers the earlier reads of its client that are still open. If
     /// their leader is lost, no other one can repeat them afterwards.
     #[inline(always)]
-    fn answer_earlier_reads(
+    fn reply_to_earlier_reads(
         &mut self,
         waiter: &Waiter,
         forwarded: Option<Forwarded>,
@@ -377,7 +377,7 @@ impl Replica {
         match forwarded {
             Some(write) if outbox.commands().len() > 1 => {
                 let is_in_doubt = waiter.term < self.base.raft.term();
-                outbox.answer_reads_before(write, is_in_doubt, self, context);
+                outbox.reply_to_reads_before(write, is_in_doubt, self, context);
             }
             None if !self.recalled.is_empty() => step_down::committed(self, waiter.origin, context),
             Some(_) | None => {}
@@ -479,50 +479,50 @@ impl Replica {
     }
 
     /// Lets reads look at the store between two operations. They use the same memory for their
-    /// answers. Returns false if one borrows the keys or awaits an index, so that the `rest` of
+    /// replies. Returns false if one borrows the keys or awaits an index, so that the `rest` of
     /// the entry has to wait.
     #[inline]
     fn look_up_beside(
         &mut self,
-        answer: &mut Vec<u8>,
+        reply: &mut Vec<u8>,
         position: Position,
         context: &mut Context<'_>,
     ) -> bool {
         if !self.reads.is_empty() {
-            core::mem::swap(context.scratch, answer);
+            core::mem::swap(context.scratch, reply);
             self.look_up(position, context);
-            core::mem::swap(context.scratch, answer);
+            core::mem::swap(context.scratch, reply);
         }
         !self.long_commands.holds_store() && !self.base.store.has_index_backlog()
     }
 
-    /// Answers a write that was applied. Other nodes may send it again, so its answer is kept.
+    /// Answers a write that was applied. Other nodes may send it again, so its reply is kept.
     #[inline(always)]
-    fn answer_write(
+    fn reply_to_write(
         &mut self,
         receivers: Receivers<'_>,
-        answer: &mut Vec<u8>,
+        reply: &mut Vec<u8>,
         version: Version,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        if answer.len() > LARGE_ANSWER {
+        if reply.len() > LARGE_REPLY {
             let twin = self.applying.twin.take(version);
-            return self.answer_large_write(receivers, answer, (version, twin), outbox, context);
+            return self.reply_to_large_write(receivers, reply, (version, twin), outbox, context);
         }
         let waiter = *receivers.waiter;
         let forwarded = *receivers.forwarded;
         if let Some(Forwarded { node, sequence, .. }) = forwarded {
-            self.answers.record(node, sequence, answer, version);
-            context.sessions.room.take(answer.len());
+            self.replies.record(node, sequence, reply, version);
+            context.sessions.headroom.take(reply.len());
         } else if matches!(waiter.origin, Origin::None) {
             return;
         }
-        tell_answer(&self.base, waiter, forwarded, answer, outbox, context);
+        tell_reply(&self.base, waiter, forwarded, reply, outbox, context);
     }
 
     /// Answers a forwarded write that is not applied, or was applied before.
-    fn answer_unapplied(
+    fn reply_to_unapplied(
         &mut self,
         verdict: Verdict,
         waiter: Waiter,
@@ -534,11 +534,11 @@ impl Replica {
         match verdict {
             Verdict::Fresh => unreachable!("it is applied"),
             Verdict::Repeated => {
-                let Some(answer) = self.answers.answer(node, sequence) else { return };
-                if answer == LOST && is_on_its_way(self.base.id, waiter.origin, context) {
+                let Some(reply) = self.replies.reply(node, sequence) else { return };
+                if reply == LOST && is_on_its_way(self.base.id, waiter.origin, context) {
                     context.not_taken(self.base.id, waiter.origin, Fate::Running, Term(0), None);
                 } else {
-                    tell_answer(&self.base, waiter, Some(forwarded), &answer, outbox, context);
+                    tell_reply(&self.base, waiter, Some(forwarded), &reply, outbox, context);
                 }
             }
             Verdict::Refused => {
@@ -580,19 +580,19 @@ impl Replica {
     }
 }
 
-/// Where the reply to a write goes: into `answer`, unless nobody will ever ask for it.
+/// Where the reply to a write goes: into `reply`, unless nobody will ever ask for it.
 #[inline]
 fn reply_for<'a>(
     waiter: &Waiter,
     forwarded: Option<Forwarded>,
-    answer: &'a mut Vec<u8>,
+    reply: &'a mut Vec<u8>,
     config: &EngineConfig,
 ) -> Bounded<'a> {
-    answer.clear();
+    reply.clear();
     match forwarded {
-        Some(forwarded) => Bounded::new(answer, forwarded.proto, config.limits.result_bytes),
+        Some(forwarded) => Bounded::new(reply, forwarded.proto, config.limits.result_bytes),
         None if matches!(waiter.origin, Origin::None) => Bounded::nowhere(),
-        None => Bounded::new(answer, waiter.proto, config.limits.result_bytes),
+        None => Bounded::new(reply, waiter.proto, config.limits.result_bytes),
     }
 }
 
@@ -638,23 +638,23 @@ pub(super) fn report_flush(base: &mut Base, context: &mut Context<'_>) {
     context.out.flush = Some(flush.covering(context.out.flush));
 }
 
-/// Sends the answer to the node that forwarded the write, which may be this one.
+/// Sends the reply to the node that forwarded the write, which may be this one.
 #[inline(always)]
-fn tell_answer(
+fn tell_reply(
     base: &Base,
     waiter: Waiter,
     forwarded: Option<Forwarded>,
-    answer: &[u8],
+    reply: &[u8],
     outbox: &mut Outbox,
     context: &mut Context<'_>,
 ) {
-    if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
-        context.answer_bytes(base.id, waiter.origin, answer);
+    if waiter.origin != Origin::None && !context.withholds(waiter.origin, reply.len()) {
+        context.reply_bytes_to(base.id, waiter.origin, reply);
     }
-    if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.life))
+    if let Some(own) = forwarded.filter(|it| it.is_of(context.config.node, context.boot))
         && !base.is_corrupt()
-        && let Some(origin) = outbox.finish_write(own.sequence.number, answer.len(), context)
+        && let Some(origin) = outbox.finish_write(own.sequence.number, reply.len(), context)
     {
-        context.answer_bytes(base.id, origin, answer);
+        context.reply_bytes_to(base.id, origin, reply);
     }
 }

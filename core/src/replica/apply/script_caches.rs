@@ -10,8 +10,8 @@ use crate::store::Store;
 /// The texts of EVAL take this part of `maxmemory`, and so do those of SCRIPT LOAD.
 const MEMORY_PART: u64 = 16;
 /// The least size has room for the scripts of a usual application.
-const LEAST_BYTES: u64 = 64 << 10;
-const MOST_BYTES: u64 = 16 << 20;
+const MIN_BYTES: u64 = 64 << 10;
+const MAX_BYTES: u64 = 16 << 20;
 
 /// The size that a leader has last proposed, and its term then.
 #[derive(Debug, Default)]
@@ -31,12 +31,12 @@ impl Retention {
         term: Term,
         replicas: u64,
         store: &Store,
-        Context { ring, peers, books, .. }: &Context<'_>,
+        Context { ring, peers, accounts, .. }: &Context<'_>,
     ) -> Option<u32> {
-        books.budget().process().filter(|_| ring.has(id))?;
-        let rooms = ring.row(id).nodes().filter_map(|node| peers.rooms.of(node));
-        let memory = rooms.map(|room| room.memory).min()?;
-        let bytes = (memory / MEMORY_PART / replicas).clamp(LEAST_BYTES, MOST_BYTES) as u32;
+        accounts.budget().process().filter(|_| ring.has(id))?;
+        let headrooms = ring.row(id).nodes().filter_map(|node| peers.headrooms.of(node));
+        let memory = headrooms.map(|headroom| headroom.memory).min()?;
+        let bytes = (memory / MEMORY_PART / replicas).clamp(MIN_BYTES, MAX_BYTES) as u32;
         let proposed = self.0.filter(|(then, _)| *then == term).map(|(_, bytes)| bytes);
         (proposed.or_else(|| store.retention()) != Some(bytes)).then(|| {
             self.0 = Some((term, bytes));

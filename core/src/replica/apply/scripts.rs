@@ -94,7 +94,7 @@ impl Replica {
     /// Whether a script may begin, or one that `is_paused` may go on.
     fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
         let permit = Purpose::Script(self.base.id, self.scripts.number);
-        is_paused && context.peers.rooms.permits.has(permit)
+        is_paused && context.peers.headrooms.permits.has(permit)
             || context.interpreter.heaps.admits(self.base.id, is_paused, context.now.mono)
     }
 
@@ -184,7 +184,7 @@ impl Replica {
     /// Notes the heap that a script keeps until the next turn.
     fn note_heap(&self, bytes: u64, context: &mut Context<'_>) {
         let part =
-            context.books.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
+            context.accounts.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
         context.interpreter.heaps.note(
             self.base.id,
             (bytes > part.max(SMALL_HEAP.within(&context.config.limits) as u64)).then_some(bytes),

@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::wake::live_stream;
-use super::{Blocked, PATIENCE, Waiter};
+use super::{Blocked, TIMEOUT, Waiter};
 use crate::command::{Awaited, count_pending, longest_idle};
 use crate::context::Context;
 use crate::ids::{Key, Keyspace};
@@ -17,7 +17,7 @@ use crate::time::{Instant, Span};
 /// A look follows a write after this time for each pending entry, so that many writes share it.
 const DELAY_AN_ENTRY: Span = Span(10_000);
 /// More pending entries would hold up the turn. Then a consumer looks itself, by a long command.
-const MOST_VISITED: usize = 20_000;
+const MAX_VISITED: usize = 20_000;
 /// A planned look outlives its consumers by at most this time.
 const LONGEST_PAUSE_MS: u64 = 1_000;
 
@@ -92,7 +92,7 @@ impl Blocked {
             let key = Key { keyspace, name: &name };
             for (group, Claimer { waiter, min_idle }) in self.claimers(key) {
                 let Some(stream) = live_stream(base, key, context) else { break };
-                let left_ms = if count_pending(stream, &group) > MOST_VISITED {
+                let left_ms = if count_pending(stream, &group) > MAX_VISITED {
                     Some(0)
                 } else {
                     longest_idle(stream, &group, base.clock(context))
@@ -104,7 +104,7 @@ impl Blocked {
                         self.remove(waiter);
                         self.tell(base.id, waiter, context);
                         // If it does not come, its entries go to the next one.
-                        self.told.push_back((now.plus(PATIENCE), name.clone()));
+                        self.told.push_back((now.plus(TIMEOUT), name.clone()));
                     }
                     Some(left) => {
                         let pause = Span::millis(left.min(LONGEST_PAUSE_MS));

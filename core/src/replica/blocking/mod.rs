@@ -30,7 +30,7 @@ use alloc::vec::Vec;
 
 use crate::command::{self, Awaited, Spec, awaited_keys, awaited_kind};
 use crate::context::Context;
-use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
+use crate::ids::{Boot, EngineId, Index, Key, Keyspace, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question, Rank};
 use crate::replica::base::Base;
 use crate::replica::blocking::claims::{Claims, Names};
@@ -41,10 +41,10 @@ use crate::store::{LockSet, Type};
 use crate::time::{Instant, Span};
 
 /// Time limit for a client to take an element. After that, the leader offers it to the next client.
-const PATIENCE: Span = Span::millis(100);
+const TIMEOUT: Span = Span::millis(100);
 
 /// Clients of one key whose other keys a claim covers, at most.
-const MOST_COVERED: usize = 64;
+const MAX_COVERED: usize = 64;
 
 /// The memory of a queue with one client. Its trees allocate whole nodes.
 const QUEUE_BYTES: usize = 6 * NAME_BYTES;
@@ -73,12 +73,12 @@ pub(crate) struct Blocked {
 /// The questions that an engine has asked in a row.
 #[derive(Debug, Default)]
 struct Series {
-    life: Life,
+    boot: Boot,
     number: u64,
     received: u64,
     /// The place of the last one received.
     last: u64,
-    answered: u64,
+    replied: u64,
 }
 
 /// A waiting command, as its engine names it.
@@ -293,7 +293,7 @@ impl Blocked {
             let covers = self.reach([wait].into_iter());
             self.claims.add_offer(waiter, (has_blocked, wait.is_across), key.name, covers);
             // The element goes to another client if this one leaves before its turn.
-            self.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
+            self.told.push_back((context.now.mono.plus(TIMEOUT), key.name.to_vec()));
         } else {
             self.begin_turn(base.id, (waiter, key.name.to_vec(), wait.is_across), context);
         }
@@ -309,7 +309,7 @@ impl Blocked {
         (waiter, name, is_across): (Waiter, Vec<u8>, bool),
         context: &mut Context<'_>,
     ) {
-        let until = context.now.mono.plus(PATIENCE);
+        let until = context.now.mono.plus(TIMEOUT);
         for queue in self.queues.get_mut(&name).into_iter().flat_map(BTreeMap::values_mut) {
             queue.told_until = until;
         }
@@ -320,7 +320,7 @@ impl Blocked {
 
     /// Tells the clients whose turn has come.
     fn begin_turns(&mut self, partition: PartitionId, context: &mut Context<'_>) {
-        for turn in self.claims.take_turns(context.now.mono.plus(PATIENCE)) {
+        for turn in self.claims.take_turns(context.now.mono.plus(TIMEOUT)) {
             self.begin_turn(partition, turn, context);
         }
     }
@@ -330,11 +330,11 @@ impl Blocked {
         let Waiter { node, engine, number } = waiter;
         let series = self.series.get_mut(&(node, engine));
         let series = series.expect("its question belongs to a series");
-        series.answered += 1;
-        let place = series.answered;
+        series.replied += 1;
+        let place = series.replied;
         let finding = Finding::Elements { series: series.number, place, number };
-        let reply = QueryReply { partition, engine, life: series.life, finding };
-        context.answer_query(node, &reply);
+        let reply = QueryReply { partition, engine, boot: series.boot, finding };
+        context.reply_to_query(node, &reply);
     }
 
     /// Finds the series of a question. A new series replaces all questions of its engine. `None` if
@@ -343,16 +343,16 @@ impl Blocked {
         &mut self,
         node: NodeId,
         engine: EngineId,
-        life: Life,
+        boot: Boot,
         number: u64,
     ) -> Option<&mut Series> {
         let known = self.series.get(&(node, engine));
-        if known.is_none_or(|known| (known.life, known.number) != (life, number)) {
-            if known.is_some_and(|known| known.life == life && known.number > number) {
+        if known.is_none_or(|known| (known.boot, known.number) != (boot, number)) {
+            if known.is_some_and(|known| known.boot == boot && known.number > number) {
                 return None;
             }
             self.forget(node, Some(engine));
-            let series = Series { life, number, ..Series::default() };
+            let series = Series { boot, number, ..Series::default() };
             self.series.insert((node, engine), series);
         }
         self.series.get_mut(&(node, engine))
@@ -391,12 +391,12 @@ impl Blocked {
         query: &Query<'_>,
         context: &mut Context<'_>,
     ) {
-        let Query { engine, life, question, .. } = *query;
+        let Query { engine, boot, question, .. } = *query;
         let Question::Elements { series, place, number, waited, rank, keyspace, args } = question
         else {
             return;
         };
-        let Some(series) = self.series_of(from, engine, life, series) else { return };
+        let Some(series) = self.series_of(from, engine, boot, series) else { return };
         // A question that comes twice must not make up for a lost one.
         if place <= series.last {
             return;
@@ -410,7 +410,7 @@ impl Blocked {
             return self.remove(waiter);
         };
         match self.claims.is_told(waiter) {
-            // Its engine has begun a new series, and so ignores the first answer.
+            // Its engine has begun a new series, and so ignores the first reply.
             Some(true) => return self.tell(base.id, waiter, context),
             Some(false) => return,
             None => {}
@@ -444,7 +444,7 @@ impl Blocked {
         let bytes = if from == context.config.node { 0 } else { copies };
         let wait =
             Wait { rank, kind, keyspace, names: names.clone(), target, entries, is_across, bytes };
-        context.sessions.room.take(bytes);
+        context.sessions.headroom.take(bytes);
         self.add(waiter, wait);
         // Entries on their way may bring elements too.
         for name in names {
@@ -463,9 +463,9 @@ impl Blocked {
     ) -> Finding<'static> {
         // No write names a stream that expires or is evicted.
         self.note_consumers(base.last_write(), from, query.engine);
-        let known = self.series_of(from, query.engine, query.life, series);
-        let (received, answered) = known.map_or((0, 0), |known| (known.received, known.answered));
-        Finding::Received { series, sent, received, answered }
+        let known = self.series_of(from, query.engine, query.boot, series);
+        let (received, replied) = known.map_or((0, 0), |known| (known.received, known.replied));
+        Finding::Received { series, sent, received, replied }
     }
 
     /// The locks of those `keys` for whose elements clients wait.
@@ -530,6 +530,6 @@ fn give_rank(
 ) -> Rank {
     let Waiter { node, number, .. } = waiter;
     let rank = Rank { partition: base.id, term: base.raft.term(), since };
-    context.answer_query(node, &query.reply(Finding::Queued { number, rank }));
+    context.reply_to_query(node, &query.reply(Finding::Queued { number, rank }));
     rank
 }

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use super::{Blocked, MOST_COVERED, PATIENCE, Waiter};
+use super::{Blocked, MAX_COVERED, TIMEOUT, Waiter};
 use crate::command::{self, Awaited, Use, awaited_keys};
 use crate::context::{Context, Request};
 use crate::ids::{Key, Keyspace};
@@ -77,7 +77,7 @@ impl Blocked {
         if let Use::Adds(key, ..) | Use::MayAdd(key) = one
             && self.lacks_elements(base, key, context)
         {
-            let waits = self.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
+            let waits = self.waiting(key).take(MAX_COVERED).map(|(_, wait)| wait);
             let index = base.batch_index();
             let covers = self.reach(waits);
             let arrived = self.held_since.unwrap_or(context.now.mono);
@@ -161,7 +161,7 @@ impl Blocked {
             Awaited::woken(key.name, stream, queue.readers.iter().filter_map(|it| awaited(&it.1)));
         if !woken.is_empty() && woken.len() < queue.readers.len() {
             // If a woken consumer does not come, its entries go to the next one.
-            self.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
+            self.told.push_back((context.now.mono.plus(TIMEOUT), key.name.to_vec()));
         }
         for waiter in woken {
             self.remove(waiter);

@@ -77,14 +77,18 @@ fn is_needed(raft: &Raft, context: &Context<'_>) -> bool {
 
 /// Whether a node has reported a log beyond its limit.
 fn has_long_log(node: NodeId, context: &Context<'_>) -> bool {
-    context.peers.rooms.of(node).is_some_and(|room| room.used.log > room.log_limit())
+    context
+        .peers
+        .headrooms
+        .of(node)
+        .is_some_and(|headroom| headroom.used.log > headroom.log_limit())
 }
 
 /// Whether the committed entries that wait to be applied exceed their share of memory.
 fn has_much_to_apply(base: &Base, memory: &Memory, scrub: &Scrub, context: &Context<'_>) -> bool {
     let log = &base.raft.log;
-    let most = memory.portion.open_log;
+    let max = memory.portion.open_log;
     let waiting = log.position(base.raft.commit()) - log.position(base.applied);
     // Without its keys, it applies nothing until a copy has come.
-    waiting > most.min(context.config.limits.log_bytes) as u64 && !scrub.has_dropped_keys()
+    waiting > max.min(context.config.limits.log_bytes) as u64 && !scrub.has_dropped_keys()
 }

@@ -25,7 +25,7 @@ use crate::time::{Instant, Span};
 use crate::wal::{Block, Follower, Spot, Unreadable};
 
 /// A follower that is in reach and ignores this many repetitions will not take the copy.
-const MOST_UNANSWERED: u32 = 16;
+const MAX_UNANSWERED: u32 = 16;
 /// With nothing in flight, the last chunk is repeated after this many
 /// [`resend_every`](crate::config::Timing). Both sides then know that the other still has the copy.
 const IDLE_PERIODS: u64 = 4;
@@ -189,7 +189,7 @@ impl Copy {
         }
         // A repair brings only keys, and now the follower also lacks entries.
         let is_too_little = self.is_repair && follower.state == State::Snapshot;
-        let is_ignored = self.is_refused || self.unanswered >= MOST_UNANSWERED;
+        let is_ignored = self.is_refused || self.unanswered >= MAX_UNANSWERED;
         (is_too_little || is_ignored).then_some(End::GivenUp)
     }
 
@@ -292,7 +292,7 @@ impl Copy {
         chunk.bytes.len()
     }
 
-    /// Whether the first chunk travels in pieces. It has all cached replies to forwarded writes.
+    /// Whether the first chunk travels in chunks. It has all cached replies to forwarded writes.
     fn has_long_header(&self, context: &Context<'_>) -> bool {
         self.chunk(0).len() > context.config.limits.chunk_bytes + HEADER_SLACK
     }

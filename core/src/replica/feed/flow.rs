@@ -65,9 +65,9 @@ impl Flow {
     /// will change that, the feed gets a turn in time.
     pub(super) fn admits(&mut self, to: NodeId, in_flight: u64, context: &Context<'_>) -> bool {
         let now = context.now.mono;
-        let least = context.config.limits.snapshot_bytes;
-        let most = (context.peer_bytes() / LINK_PART).max(least);
-        let window = self.in_period.max(self.in_last_period).clamp(least as u64, most as u64);
+        let min = context.config.limits.snapshot_bytes;
+        let max = (context.peer_bytes() / LINK_PART).max(min);
+        let window = self.in_period.max(self.in_last_period).clamp(min as u64, max as u64);
         if in_flight >= window.max(1) || !context.peers.connected(to) {
             return false;
         }
@@ -76,7 +76,7 @@ impl Flow {
             return false;
         }
         // The feeds of all partitions share the link with commands and heartbeats.
-        let is_crowded = context.peers.unsent(to) + context.out.sends.len(to.0) > least
+        let is_crowded = context.peers.unsent(to) + context.out.sends.len(to.0) > min
             || context.shortages.has(Shortage::Link);
         if is_crowded {
             self.wake_at(now.plus(Span(context.config.timing.resend_every.0 / LOOK_PART)));

@@ -19,7 +19,7 @@ use crate::message::InstallSnapshotReply;
 use crate::outputs::FileId;
 use crate::peers::Peers;
 use crate::raft::{Disk, Progress, Raft, State};
-use crate::replica::snapshot::{Contents, has_room_on_disk};
+use crate::replica::snapshot::{Contents, has_headroom_on_disk};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Block, Follower, Needs, Spot, StoredSnapshot, Unreadable, Wal};
@@ -31,7 +31,7 @@ use source::Source;
 
 /// A silent follower keeps its feed for this many [`resend_every`](crate::config::Timing): a
 /// minute.
-const PATIENCE: u64 = 240;
+const TIMEOUT_HEARTBEATS: u64 = 240;
 /// A log of this many [`log_bytes`](crate::config::Limits) is cheap, however few the keys are.
 const CHEAP_LOGS: u64 = 4;
 /// A replica of at most this part of [`log_bytes`](crate::config::Limits) is copied from memory.
@@ -186,34 +186,34 @@ impl Feeds {
         for follower in &leading.progress {
             let feed = self.of(follower.node).filter(|_| self.term == raft.term());
             let is_active =
-                feed.is_some_and(|it| it.flow.has_moved(patience(context.config), context));
+                feed.is_some_and(|it| it.flow.has_moved(feed_timeout(context.config), context));
             let copy = feed.and_then(|feed| feed.copy.as_deref()).filter(|it| !it.is_repair());
             if let Some(copy) = copy {
                 copy.file().inspect(|file| needs.add_snapshot(*file));
                 needs.add_log(context.wal, id, copy.index(), is_active);
             } else if follower.state != State::Snapshot {
                 // A follower that has not replied may lack more, but hardly less.
-                let least = lacks(id, raft, follower.next.previous(), context.wal);
-                if is_active || least <= cheap_log(store, context.config) {
+                let min = lacks(id, raft, follower.next.previous(), context.wal);
+                if is_active || min <= cheap_log(store, context.config) {
                     needs.add_log(context.wal, id, follower.matched, is_active);
                 }
             }
         }
     }
 
-    /// The bytes of log to hold in memory, instead of `most`: without files, a follower needs the
+    /// The bytes of log to hold in memory, instead of `max`: without files, a follower needs the
     /// entries behind its copy from there.
     #[inline]
-    pub(super) fn log_to_hold(&self, most: u64, store: &Store, context: &Context<'_>) -> u64 {
+    pub(super) fn log_to_hold(&self, max: u64, store: &Store, context: &Context<'_>) -> u64 {
         let waits = |feed: &Feed| {
             let is_copying = feed.copy.is_some() && feed.flow.taken_bytes() > 0;
             let needs_log = feed.has_copied || is_copying;
             !feed.uses_files && needs_log && feed.is_present(context.peers)
         };
         if self.list.iter().any(waits) {
-            most.saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
+            max.saturating_mul(CHEAP_LOGS).max(store.live_memory() as u64)
         } else {
-            most
+            max
         }
     }
 
@@ -287,7 +287,7 @@ impl Feed {
         if self.is_present(context.peers) {
             self.present_at = context.now.mono;
         }
-        let is_gone = context.now.mono.since(self.present_at) >= patience(context.config);
+        let is_gone = context.now.mono.since(self.present_at) >= feed_timeout(context.config);
         let Some(follower) = leader.raft.follower(node).filter(|_| !is_gone) else { return false };
         self.flow.begin_turn(context);
         if follower.is_spared() {
@@ -386,7 +386,7 @@ impl Feed {
                 context.out.events.push(Event::LogSending { partition, to: node, bytes });
             }
         } else if follower.state == State::Snapshot && core::mem::take(&mut self.log).has_begun() {
-            let has_moved = self.flow.has_moved(patience(context.config), context);
+            let has_moved = self.flow.has_moved(feed_timeout(context.config), context);
             if has_moved && follower.matched > Index(0) {
                 self.note_removal(store, context);
             }
@@ -460,7 +460,7 @@ impl Feed {
         // A new snapshot helps only if it would contain more entries than the newest one.
         let (settled, _) = leader.contents.settled?;
         let helps = newest.map_or(Index(0), |snapshot| snapshot.last().0) < settled;
-        if helps && has_room_on_disk(leader.contents.partition, data, context) {
+        if helps && has_headroom_on_disk(leader.contents.partition, data, context) {
             leader.wants_snapshot = true;
             return None;
         }
@@ -480,9 +480,9 @@ impl Feed {
         let wal = &*context.wal;
         let (index, term) = snapshot.last();
         let data = leader.contents.store.live_memory() as u64;
-        let most_behind = (data / STALE_PART).max(context.config.limits.log_bytes as u64);
+        let max_behind = (data / STALE_PART).max(context.config.limits.log_bytes as u64);
         // No snapshot is newer than one that is still being written.
-        let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= most_behind;
+        let is_fresh = !snapshot.is_complete || lacks(id, raft, index, wal) <= max_behind;
         // The follower goes on with the next entry, so the leader's log must continue the snapshot.
         let has_log = self.trusts_log(index) && term_at(id, raft, index, wal) == Some(term);
         let is_news = index >= follower.next;
@@ -543,7 +543,7 @@ pub(crate) fn needs_leader(raft: &Raft, context: &Context<'_>) -> bool {
         if context.peers.connected(node) {
             raft.lacks(node).is_none()
         } else {
-            !context.peers.steady(node, context.now.mono, patience(context.config))
+            !context.peers.steady(node, context.now.mono, feed_timeout(context.config))
         }
     })
 }
@@ -560,10 +560,10 @@ fn cheap_log(store: &Store, config: &EngineConfig) -> u64 {
 
 /// The bytes of old values that a copy from memory may keep without borrowing from the keys.
 fn part_of_share(replicas: u64, context: &Context<'_>) -> u64 {
-    context.books.budget().share(Holder::Snapshots) as u64 / replicas
+    context.accounts.budget().share(Holder::Snapshots) as u64 / replicas
 }
 
 /// How long a silent follower keeps its feed.
-fn patience(config: &EngineConfig) -> Span {
-    Span(config.timing.resend_every.0 * PATIENCE)
+fn feed_timeout(config: &EngineConfig) -> Span {
+    Span(config.timing.resend_every.0 * TIMEOUT_HEARTBEATS)
 }

@@ -7,11 +7,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::context::Caller;
-use crate::message::Answer;
+use crate::message::ForwardReply;
 use crate::replica::forwarding::queue::Queue;
 
-/// An answer, and its bytes.
-pub(super) type Reply = (Answer<'static>, Vec<u8>);
+/// A reply, and its bytes.
+pub(super) type Reply = (ForwardReply<'static>, Vec<u8>);
 
 /// The early replies of one outbox.
 #[derive(Debug, Default)]
@@ -47,11 +47,11 @@ impl EarlyReplies {
     }
 
     /// Keeps a reply, unless a later attempt has brought one.
-    pub(super) fn keep(&mut self, answer: &Answer<'_>, bytes: &[u8]) {
-        if self.replies.get(&answer.id).is_none_or(|(kept, _)| kept.attempt < answer.attempt) {
-            self.take(answer.id);
+    pub(super) fn keep(&mut self, reply: &ForwardReply<'_>, bytes: &[u8]) {
+        if self.replies.get(&reply.id).is_none_or(|(kept, _)| kept.attempt < reply.attempt) {
+            self.take(reply.id);
             self.bytes += bytes.len();
-            self.replies.insert(answer.id, (Answer { bytes: &[], ..*answer }, bytes.to_vec()));
+            self.replies.insert(reply.id, (ForwardReply { bytes: &[], ..*reply }, bytes.to_vec()));
         }
     }
 

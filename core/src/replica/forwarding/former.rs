@@ -1,6 +1,6 @@
 //! What deleted replicas have taken of the attempts of other nodes.
 //!
-//! **Invariant: within a life, a node never refuses a command that it has taken.** The sender would
+//! **Invariant: within a boot, a node never refuses a command that it has taken.** The sender would
 //! give the number of that write to another one, which would then count as applied.
 
 use alloc::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::message::Forward;
 use crate::replica::Replica;
 
-/// The receivers of the partitions whose replicas this life has deleted.
+/// The receivers of the partitions whose replicas this boot has deleted.
 #[derive(Debug, Default)]
 pub(crate) struct FormerReceivers(BTreeMap<PartitionId, BTreeMap<NodeId, Receiver>>);
 
@@ -30,6 +30,6 @@ impl FormerReceivers {
     /// Whether a deleted replica may have taken this command.
     pub(crate) fn has_passed(&self, from: NodeId, forward: &Forward<'_>) -> bool {
         let receiver = self.0.get(&forward.partition).and_then(|all| all.get(&from));
-        receiver.is_some_and(|it| it.has_passed((forward.life, forward.attempt), forward.place))
+        receiver.is_some_and(|it| it.has_passed((forward.boot, forward.attempt), forward.place))
     }
 }

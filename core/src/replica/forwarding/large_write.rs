@@ -1,6 +1,6 @@
 //! What other writes do while the log is in the middle of a large one.
 //!
-//! They wait, and keep their patience for as long as that write advances.
+//! They wait, and keep their request timeout for as long as that write advances.
 
 use crate::context::Context;
 use crate::replica::Replica;
@@ -17,9 +17,9 @@ pub(super) fn advances(replica: &Replica, context: &Context<'_>) -> bool {
     }
     let raft = &replica.base.raft;
     let now = context.now.mono;
-    let patience = context.config.timing.patience;
-    if !raft.commits(now, patience) {
+    let timeout = context.config.timing.request_timeout;
+    if !raft.commits(now, timeout) {
         return false;
     }
-    raft.leads() || raft.commit_age(now) < patience
+    raft.leads() || raft.commit_age(now) < timeout
 }

@@ -10,18 +10,18 @@
 //! overtakes an earlier one.
 //!
 //! A write that a leader may have taken keeps its number in later attempts. All replicas keep the
-//! [`Answers`] to numbered writes, as in RIFL (SOSP 2015). So a repeated write is applied once, and
-//! its answer is the same. A refused write gives its number back, so a refusal must be true: a node
+//! [`Replies`] to numbered writes, as in RIFL (SOSP 2015). So a repeated write is applied once, and
+//! its reply is the same. A refused write gives its number back, so a refusal must be true: a node
 //! keeps its [`FormerReceivers`], and a refusal frees no number that was sent before a restart.
 //!
 //! A connection that stands loses nothing. So the outbox sends a command again only if the leader
-//! changes, refuses it, or is silent for too long. It also does after the connection was reset. An
-//! answer to a later command says nothing about earlier ones.
+//! changes, refuses it, or is silent for too long. It also does after the connection was reset. A
+//! reply to a later command says nothing about earlier ones.
 //!
 //! This file has the two entrances: [`dispatch`] for a command of this node's client, and
 //! [`receive`] for one that another node has forwarded. The sender's side is in:
 //!
-//! * `outbox`: chooses the node to ask, sends attempts, and takes their answers.
+//! * `outbox`: chooses the node to ask, sends attempts, and takes their replies.
 //! * `queue`: the commands of an outbox, and the numbers of its writes.
 //! * `early`: replies that have overtaken the reply to an earlier read.
 //! * `no_leader`: the errors for a command that has found no leader.
@@ -52,13 +52,13 @@ use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Receiver, Request, Shortage, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{self, Answer, Fate, Forward, Manner, Message};
+use crate::message::{self, Fate, Forward, ForwardReply, Manner, Message};
 use crate::replica::write::step_down;
 use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
 use crate::session::Sender;
 
-pub(crate) use applied_once::{Answers, LARGE_ANSWER, Verdict};
+pub(crate) use applied_once::{LARGE_REPLY, Replies, Verdict};
 pub(super) use fair_turns::WriteOrder;
 pub(crate) use former::FormerReceivers;
 pub(super) use no_leader::NEEDS_FULL_DISK;
@@ -91,7 +91,7 @@ pub(crate) fn dispatch(
         && may_skip
         && !(write && pauses_writes(replica))
         && !replica.waits_for_disk(request.spec, request.keyspace, &request.args, context)
-        && replica.backlog.has_room(context.config.node, request.spec);
+        && replica.backlog.has_headroom(context.config.node, request.spec);
 
     // Only the outbox gives numbers, so such a write passes through it even at the leader.
     if write && moves_element(request.origin, request.spec) {
@@ -139,8 +139,8 @@ pub(crate) fn receive(
 ) -> Result<bool, Malformed> {
     let mut buffer = ArgsBuffer::default();
     let command = open(forward, &mut buffer)?;
-    let Forward { partition, life, attempt, id, proto, keyspace, .. } = *forward;
-    let origin = Origin::Peer { node: from, life, attempt, id };
+    let Forward { partition, boot, attempt, id, proto, keyspace, .. } = *forward;
+    let origin = Origin::Peer { node: from, boot, attempt, id };
     let Some(replica) = replica else {
         context.not_taken(partition, origin, Fate::NotLeader, Term(0), None);
         return Ok(false);
@@ -158,7 +158,7 @@ pub(crate) fn receive(
     let term = replica.base.raft.term();
     let leader = replica.base.raft.leader();
     let receiver = replica.receivers.entry(from).or_default();
-    match receiver.arrive((life, attempt), forward.place) {
+    match receiver.arrive((boot, attempt), forward.place) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),
         // A refusal ends the attempt, so that no later command of it overtakes this one.
         Arrival::Next if fate == Fate::Busy => {
@@ -174,7 +174,7 @@ pub(crate) fn receive(
         }
         // An earlier command was lost, so the sender has to begin again with that one.
         Arrival::Gap(first) => {
-            let origin = Origin::Peer { node: from, life, attempt, id: first };
+            let origin = Origin::Peer { node: from, boot, attempt, id: first };
             context.not_taken(partition, origin, Fate::Gap, term, leader);
             return Ok(false);
         }
@@ -229,7 +229,7 @@ fn fate_if_next(
 #[cold]
 fn say_busy(refused: Origin, gives_up: bool, replica: &mut Replica, context: &mut Context<'_>) {
     let first = replica.held.return_before(refused);
-    let Origin::Peer { node, life, attempt, id } = first else {
+    let Origin::Peer { node, boot, attempt, id } = first else {
         unreachable!("the commands come from another node");
     };
     let bytes = if gives_up && first == refused {
@@ -239,9 +239,9 @@ fn say_busy(refused: Origin, gives_up: bool, replica: &mut Replica, context: &mu
     } else {
         &[]
     };
-    let answer = Answer {
+    let reply = ForwardReply {
         partition: replica.base.id,
-        life,
+        boot,
         attempt,
         id,
         fate: Fate::Busy,
@@ -249,7 +249,7 @@ fn say_busy(refused: Origin, gives_up: bool, replica: &mut Replica, context: &mu
         leader: replica.base.raft.leader(),
         bytes,
     };
-    message::send(&mut context.out.sends, node.0, &Message::Answer(answer));
+    message::send(&mut context.out.sends, node.0, &Message::ForwardReply(reply));
 }
 
 /// Decodes a forwarded command. `None` if the engine had no room for its arguments.
@@ -286,7 +286,7 @@ fn is_busy(
     if is_full && !replica.awaits(from, spec) {
         return true;
     }
-    if !replica.backlog.has_room(from, spec) || is_swamped(from, context) {
+    if !replica.backlog.has_headroom(from, spec) || is_swamped(from, context) {
         return true;
     }
     let is_held_by_backup = replica.holds.is_active() && writes(spec);

@@ -1,7 +1,7 @@
 //! The commands of this node's clients on their way to the leader of one partition.
 //!
 //! At the end of a turn, [`Outbox::flush`] gives up overdue commands and sends the others.
-//! [`Outbox::on_answer`] takes the fate of each. A new attempt begins whenever the receiver
+//! [`Outbox::on_reply`] takes the fate of each. A new attempt begins whenever the receiver
 //! changes, refuses a command, or may have lost one.
 //!
 //! * `replies`: hands the replies to their clients.
@@ -16,26 +16,26 @@ mod turns;
 
 use alloc::vec::Vec;
 
-use crate::answer_budget::AnswerBudget;
 use crate::command::{self, Spec};
 use crate::config::EngineConfig;
 use crate::context::{Context, Probes, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
-use crate::ids::{Life, NodeId, PartitionId, Term};
-use crate::message::{Answer, Fate, Forward, Manner, Sequence};
+use crate::ids::{Boot, NodeId, PartitionId, Term};
+use crate::message::{Fate, Forward, ForwardReply, Manner, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::early::EarlyReplies;
 use crate::replica::forwarding::large_write;
 use crate::replica::forwarding::no_leader::{GIVE_UP, NEEDS_FULL_DISK, why_no_leader};
 use crate::replica::forwarding::queue::{Queue, Resend};
 use crate::replica::pubsub::channels::repeat_latest_change;
-use crate::replica::transactions::submissions::patience_with;
+use crate::replica::transactions::submissions::timeout_with;
+use crate::reply_budget::ReplyBudget;
 use crate::resp::ArgsBuffer;
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The expected size of the first answers, in bytes.
-const FIRST_ANSWERS: usize = 64 << 10;
+const FIRST_REPLIES: usize = 64 << 10;
 
 /// Commands on their way to the leader of one partition.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(crate) struct Outbox {
     quiet_since: Instant,
     quiet_rounds: u32,
     probes: Probes,
-    answer_budget: AnswerBudget,
+    reply_budget: ReplyBudget,
     window: turns::Window,
     /// The leader that other nodes have named, if this node holds no replica.
     hint: Option<(NodeId, Term)>,
@@ -89,7 +89,7 @@ impl Default for Outbox {
             quiet_since: Instant::default(),
             quiet_rounds: 0,
             probes: Probes::default(),
-            answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
+            reply_budget: ReplyBudget::new(FIRST_REPLIES, 1),
             window: turns::Window::default(),
             hint: None,
             ask: 0,
@@ -134,7 +134,7 @@ impl Outbox {
         if writes(request.spec)
             && let Err(refusal) = command::check(request.spec, &request.args)
         {
-            context.answer(id, request.origin, request.proto, |reply| refusal.put(reply));
+            context.reply_to(id, request.origin, request.proto, |reply| refusal.put(reply));
             return;
         }
         self.push(request, context);
@@ -143,10 +143,10 @@ impl Outbox {
     /// Takes a command, to send at the end of the turn.
     pub(crate) fn push(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         context.counts.forwarded += 1;
-        let deadline = context.now.mono.plus(context.config.timing.patience);
+        let deadline = context.now.mono.plus(context.config.timing.request_timeout);
         let before = self.queue.bytes();
         self.queue.push(request, deadline, context.pool);
-        context.sessions.room.take(self.queue.bytes() - before);
+        context.sessions.headroom.take(self.queue.bytes() - before);
         self.is_unordered = false;
     }
 
@@ -172,7 +172,7 @@ impl Outbox {
         self.queue.memory() + self.early.bytes()
     }
 
-    /// Sends waiting commands to the known leader, as long as there is room for their answers.
+    /// Sends waiting commands to the known leader, as long as there is room for their replies.
     #[inline]
     pub(crate) fn flush(
         &mut self,
@@ -182,8 +182,8 @@ impl Outbox {
     ) {
         if !self.queue.is_empty() && self.patient_until <= context.now.mono {
             if replica.is_some_and(|it| large_write::advances(it, context)) {
-                self.stay_patient(context);
-            } else if !self.may_have_answer(context) {
+                self.extend_timeouts(context);
+            } else if !self.may_have_reply(context) {
                 self.give_up_overdue(id, replica, context);
             }
         }
@@ -198,8 +198,8 @@ impl Outbox {
         }
     }
 
-    /// Whether a long answer has come in time, and waits for the thread that decodes it.
-    fn may_have_answer(&self, context: &Context<'_>) -> bool {
+    /// Whether a long reply has come in time, and waits for the thread that decodes it.
+    fn may_have_reply(&self, context: &Context<'_>) -> bool {
         let asked = self.sent_to.zip(self.queue.deadline());
         asked.is_some_and(|(node, deadline)| context.lines.is_opening(node, deadline))
     }
@@ -251,7 +251,7 @@ impl Outbox {
         }
     }
 
-    /// Sends the next commands of the attempt, while the link and their answers have room.
+    /// Sends the next commands of the attempt, while the link and their replies have room.
     #[inline]
     fn send_commands(
         &mut self,
@@ -261,10 +261,10 @@ impl Outbox {
     ) {
         let (node, term) = target;
         // A node that may not lead gets one command; its refusal names the leader.
-        let most = if term == Term(0) || self.alone { 1 } else { usize::MAX };
+        let max = if term == Term(0) || self.alone { 1 } else { usize::MAX };
         let settled = self.queue.settled();
         self.probe(id, target, context);
-        while self.queue.unpaced() < most && self.has_room(context) {
+        while self.queue.unpaced() < max && self.has_headroom(context) {
             let Some((next, _)) = self.queue.peek() else { return };
             let is_first = self.queue.flying() == 0;
             if !context.may_forward(node, next.args.len(), is_first) {
@@ -284,11 +284,11 @@ impl Outbox {
             let forward = Forward {
                 partition: id,
                 term,
-                life: context.life,
+                boot: context.boot,
                 attempt: self.attempt,
                 place: self.place,
                 id: command,
-                write: named.map(|number| Sequence { life: context.life, number, settled }),
+                write: named.map(|number| Sequence { boot: context.boot, number, settled }),
                 manner: if lacks_dates { Manner::Usual } else { item.manner },
                 proto: item.proto,
                 keyspace: item.keyspace,
@@ -301,21 +301,21 @@ impl Outbox {
         }
     }
 
-    /// Whether the answer to one more command fits. The write of a woken client may exceed the
+    /// Whether the reply to one more command fits. The write of a woken client may exceed the
     /// budget by one, because the leader may hold all other commands until it comes.
-    fn has_room(&mut self, context: &Context<'_>) -> bool {
+    fn has_headroom(&mut self, context: &Context<'_>) -> bool {
         let budget = context.config.limits.forwarded_bytes;
         let flying = self.queue.unpaced();
-        let answers = self.answer_budget;
+        let replies = self.reply_budget;
         let waits = self.queue.awaits_long_write(context) || self.window.holds(&self.queue);
-        if answers.fits(flying, 0, budget) && !waits {
+        if replies.fits(flying, 0, budget) && !waits {
             return true;
         }
-        answers.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next()
+        replies.fits(flying.saturating_sub(1), 0, budget) && self.queue.is_woken_next()
     }
 
     /// Refuses commands that were sent and cannot be repeated. Returns false instead while their
-    /// replies may still come. A node may hear of a new leader before the last answers of the old
+    /// replies may still come. A node may hear of a new leader before the last replies of the old
     /// one arrive, and the replica here answers some reads when it applies the rest of that term.
     fn resolve_unrepeatable(
         &mut self,
@@ -330,15 +330,15 @@ impl Outbox {
         let is_recent = |since| context.now.mono.since(since) < timing.usual_silence();
         // After a cut, the commands may only now reach their receiver.
         let receiver = self.sent_to.and_then(|node| context.peers.peer(node));
-        let may_answer =
+        let may_reply =
             receiver.is_some_and(|it| it.alive && is_recent(it.changed_at.max(self.quiet_since)));
         let lags = replica.is_some_and(|it| it.base.raft.log.term(it.base.applied) < Some(term));
         // It has that rest, and only a slow commit or slow commands come before its replies.
         let has_rest = replica.is_some_and(|it| it.base.raft.log.last_term() == term);
         let next_try = context.now.mono.plus(timing.usual_silence());
         let has_time = self.queue.deadline().is_some_and(|at| next_try < at);
-        let may_answer_here = lags && (is_recent(self.aimed_at) || has_rest && has_time);
-        let may_come = may_answer || may_answer_here;
+        let may_reply_here = lags && (is_recent(self.aimed_at) || has_rest && has_time);
+        let may_come = may_reply || may_reply_here;
         let resend = Resend { attempt: self.attempt, is_same: self.sent_to == Some(leader) };
         self.refuse_unrepeatable(id, resend, may_come, context)
     }
@@ -355,7 +355,7 @@ impl Outbox {
         let Some(refusals) = self.queue.unrepeatable(resend, may_come) else { return false };
         for (refused, proto, text) in refusals {
             if let Some(origin) = self.queue.finish(refused) {
-                context.answer(id, origin, proto, |reply| reply.error(text));
+                context.reply_to(id, origin, proto, |reply| reply.error(text));
             }
         }
         true
@@ -385,16 +385,16 @@ impl Outbox {
     /// time.
     fn restart_if_quiet(&mut self, context: &Context<'_>) {
         let timing = &context.config.timing;
-        let most = Span(timing.usual_silence().0 << self.quiet_rounds).min(timing.patience);
+        let max = Span(timing.usual_silence().0 << self.quiet_rounds).min(timing.request_timeout);
         // Large commands take longer, to the leader and from there to its followers.
         let unsent = self.target.map_or(0, |(node, _)| context.peers.unsent(node));
         let way = context.config.way_of(2 * (self.queue.bytes() + unsent) as u64);
         let here = self.target.is_some_and(|(node, _)| node == context.config.node);
         let quiet = context.now.mono.since(self.quiet_since);
-        if here || self.queue.flying() == 0 || quiet < Span(most.0 + way.0) {
+        if here || self.queue.flying() == 0 || quiet < Span(max.0 + way.0) {
             return;
         }
-        if most < timing.patience {
+        if max < timing.request_timeout {
             self.quiet_rounds += 1;
         }
         self.restart();
@@ -419,7 +419,7 @@ impl Outbox {
     }
 
     /// A node leads in this term, or no longer. Returns whether that changes the hint. Commands on
-    /// their way learn of the leader from its answers.
+    /// their way learn of the leader from its replies.
     pub(crate) fn hear_claim(&mut self, node: NodeId, term: Option<Term>) -> bool {
         let claim = term.map(|term| (node, term));
         let counts = self.hint.is_none_or(|(leader, known)| leader == node || term > Some(known));
@@ -444,16 +444,16 @@ impl Outbox {
             replicas.clone().chain(self.hint()).for_each(|node| context.need(node));
         }
         let peers = &*context.peers;
-        let answers = |node: NodeId| peers.connected(node);
+        let replies = |node: NodeId| peers.connected(node);
         if let Some(hint @ (leader, _)) = self.hint {
-            if answers(leader) {
+            if replies(leader) {
                 return Some(hint);
             }
             self.ask_next_replica();
         }
         let count = replicas.clone().count();
         for asked in replicas.cycle().skip(self.ask % count).take(count) {
-            if answers(asked) {
+            if replies(asked) {
                 return Some((asked, Term(0)));
             }
             self.ask += 1;
@@ -482,24 +482,24 @@ impl Outbox {
     }
 
     /// Takes the fate of a command or of an attempt. Returns whether anything is to be done.
-    pub(crate) fn on_answer(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) -> bool {
-        let Answer { id, attempt, fate, .. } = *answer;
-        // Each life counts its commands and attempts anew, so these ids mean other commands.
-        if answer.life != context.life {
+    pub(crate) fn on_reply(&mut self, reply: &ForwardReply<'_>, context: &mut Context<'_>) -> bool {
+        let ForwardReply { id, attempt, fate, .. } = *reply;
+        // Each boot counts its commands and attempts anew, so these ids mean other commands.
+        if reply.boot != context.boot {
             return false;
         }
-        // A reply counts as a sign of life only if it advances the queue: see `complete`.
+        // A reply counts as a sign of boot only if it advances the queue: see `complete`.
         let is_reply = matches!(fate, Fate::Done | Fate::Early);
         if !is_reply && self.speaks_for_oldest(id, context.now.mono) {
             self.heard(context);
         }
         // Transactions leave the coordinator's queue one batch at a time.
-        if answer.partition == PartitionId::RING && matches!(fate, Fate::Done | Fate::Running) {
-            self.patient_until = context.now.mono.plus(patience_with(answer.partition, context));
+        if reply.partition == PartitionId::RING && matches!(fate, Fate::Done | Fate::Running) {
+            self.patient_until = context.now.mono.plus(timeout_with(reply.partition, context));
         }
         match fate {
-            Fate::Done if self.keeps(answer, answer.bytes, context) => {}
-            Fate::Done | Fate::Early => self.deliver(answer, answer.bytes, context),
+            Fate::Done if self.keeps(reply, reply.bytes, context) => {}
+            Fate::Done | Fate::Early => self.deliver(reply, reply.bytes, context),
             Fate::Running => self.queue.note_running(id, attempt, context),
             Fate::Overwritten => {
                 if self.queue.rewind_to(id, attempt) {
@@ -507,12 +507,12 @@ impl Outbox {
                 }
             }
             Fate::Outlived => {
-                // Whatever the bytes are, beginning a later life does no harm.
-                let later = answer.bytes.try_into().map_or(answer.life.0, u64::from_le_bytes);
-                *context.outlived = Life(later).max(*context.outlived);
+                // Whatever the bytes are, beginning a later boot does no harm.
+                let later = reply.bytes.try_into().map_or(reply.boot.0, u64::from_le_bytes);
+                *context.outlived = Boot(later).max(*context.outlived);
                 return false;
             }
-            Fate::NotLeader | Fate::Busy | Fate::Gap => self.on_refusal(answer, context),
+            Fate::NotLeader | Fate::Busy | Fate::Gap => self.on_refusal(reply, context),
         }
         true
     }
@@ -523,11 +523,11 @@ impl Outbox {
         id <= self.queue.first() || !self.queue.is_first_overdue(now)
     }
 
-    /// An attempt has ended before the command that the answer names. The next one begins there.
-    fn on_refusal(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) {
-        let Answer { id, attempt, fate, .. } = *answer;
-        if fate == Fate::Busy && answer.bytes == large_write::AT_WORK {
-            self.stay_patient(context);
+    /// An attempt has ended before the command that the reply names. The next one begins there.
+    fn on_refusal(&mut self, reply: &ForwardReply<'_>, context: &mut Context<'_>) {
+        let ForwardReply { id, attempt, fate, .. } = *reply;
+        if fate == Fate::Busy && reply.bytes == large_write::AT_WORK {
+            self.extend_timeouts(context);
         }
         let is_current = attempt == self.attempt;
         let has_taken_back = self.queue.take_back(id, attempt);
@@ -540,8 +540,8 @@ impl Outbox {
             return;
         }
         if fate == Fate::Busy
-            && answer.bytes == GIVE_UP
-            && self.give_up_next(answer.partition, Some(id), context)
+            && reply.bytes == GIVE_UP
+            && self.give_up_next(reply.partition, Some(id), context)
         {
             return;
         }
@@ -550,7 +550,7 @@ impl Outbox {
             return;
         }
         if fate != Fate::Gap {
-            self.pause_or_follow(answer, context);
+            self.pause_or_follow(reply, context);
         } else if self.queue.flying() == 0 {
             // The first command was lost or overtaken.
             self.alone = true;
@@ -559,21 +559,21 @@ impl Outbox {
 
     /// The attempt has ended early: goes on with a newer leader, or with the same node after a
     /// pause.
-    fn pause_or_follow(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
-        let leader = answer.leader.filter(|leader| is_reachable(*leader, context));
-        let told = leader.map(|leader| (leader, answer.term));
-        if answer.fate == Fate::NotLeader {
+    fn pause_or_follow(&mut self, reply: &ForwardReply<'_>, context: &Context<'_>) {
+        let leader = reply.leader.filter(|leader| is_reachable(*leader, context));
+        let told = leader.map(|leader| (leader, reply.term));
+        if reply.fate == Fate::NotLeader {
             // A hint that has led to this refusal is no better than none.
             let lacks_hint = self.hint.is_none() || self.hint == self.target;
             let is_later = |term| self.hint.is_some_and(|(_, known)| term > known);
-            let is_better = lacks_hint || is_later(answer.term);
+            let is_better = lacks_hint || is_later(reply.term);
             if told.is_some() && told != self.target && is_better {
                 self.hint = told;
                 return;
             }
             if lacks_hint {
-                let unreached = answer.leader.filter(|_| told.is_none());
-                self.unreached = unreached.map(|leader| (leader, answer.term));
+                let unreached = reply.leader.filter(|_| told.is_none());
+                self.unreached = unreached.map(|leader| (leader, reply.term));
                 self.ask_next_replica();
             }
         }
@@ -581,9 +581,9 @@ impl Outbox {
     }
 
     /// The leader has shown that it works. So no command is given up before its next sign is due.
-    fn stay_patient(&mut self, context: &Context<'_>) {
+    fn extend_timeouts(&mut self, context: &Context<'_>) {
         let timing = &context.config.timing;
-        let next = context.now.mono.plus(timing.usual_silence().min(timing.patience));
+        let next = context.now.mono.plus(timing.usual_silence().min(timing.request_timeout));
         self.patient_until = self.patient_until.max(next);
     }
 
@@ -611,12 +611,12 @@ impl Outbox {
         self.queue.rewind();
         self.refuse_unrepeatable(id, Resend::default(), false, context);
         let node = context.config.node;
-        let life = context.life;
+        let boot = context.boot;
         let settled = self.queue.settled();
         let mut all = Vec::new();
         let mut buffer = ArgsBuffer::default();
         while let Some(item) = self.queue.item(self.queue.first()) {
-            let sequence = item.number.map(|number| Sequence { life, number, settled });
+            let sequence = item.number.map(|number| Sequence { boot, number, settled });
             let forwarded =
                 sequence.map(|sequence| Forwarded { node, sequence, proto: item.proto });
             let request = Request { forwarded, ..item.request(&mut buffer) };
@@ -628,7 +628,7 @@ impl Outbox {
 
     /// Sends the commands to a node again, because they may be lost.
     pub(crate) fn peer_reset(&mut self, node: NodeId) {
-        // The node may have restarted, and then refuses commands that its last life has taken.
+        // The node may have restarted, and then refuses commands that its last boot has taken.
         if self.sent_to == Some(node) {
             self.queue.doubt_sent();
         }
@@ -642,7 +642,7 @@ impl Outbox {
         }
     }
 
-    /// The same, and none of its answers will come.
+    /// The same, and none of its replies will come.
     pub(crate) fn peer_restarted(&mut self, node: NodeId) {
         self.peer_reset(node);
         self.sent_to.take_if(|sent_to| *sent_to == node);
@@ -667,7 +667,7 @@ impl Outbox {
             }
             let origin = self.queue.give_up(overdue).expect("only what is not done is overdue");
             let why = why_no_leader(id, replica.map(|it| &it.base.raft), context);
-            context.answer(id, origin, proto, |reply| reply.error(why));
+            context.reply_to(id, origin, proto, |reply| reply.error(why));
         }
         // The silent node may have ended the attempt, so a new one begins. With other commands on
         // their way, `restart_if_quiet` decides, which spares a slow leader.
@@ -689,7 +689,7 @@ impl Outbox {
             self.queue.next_refusable().filter(|(next, _)| named.is_none_or(|it| it == *next));
         let Some((next, proto)) = next else { return false };
         let origin = self.queue.give_up(next).expect("it is not done");
-        context.answer(id, origin, proto, |reply| reply.error(NEEDS_FULL_DISK));
+        context.reply_to(id, origin, proto, |reply| reply.error(NEEDS_FULL_DISK));
         true
     }
 

@@ -33,7 +33,7 @@ use crate::time::Instant;
 
 pub(super) use repeat::Resend;
 
-/// The answer to a read that cannot be repeated, because a later write of its client is applied,
+/// The reply to a read that cannot be repeated, because a later write of its client is applied,
 /// and its keys may have changed since.
 pub(crate) const OVERTAKEN: &str =
     "TRYAGAIN The leader was lost before it answered, and the key was written since: read it again";
@@ -66,12 +66,12 @@ pub(super) struct Item {
     /// The first attempt whose leader may have taken it.
     first_attempt: u64,
     /// An earlier read of its client was sent again in this attempt.
-    least_attempt: u64,
+    min_attempt: u64,
     /// A later read of its client was answered before this attempt.
     passed_before: u64,
     done: bool,
     /// It is done because a leader has answered it.
-    is_answered: bool,
+    has_reply: bool,
     deadline: Instant,
 }
 
@@ -127,9 +127,9 @@ pub(crate) struct Queue {
     applied: u64,
     /// All items with smaller ids were checked after their deadlines.
     overdue: u64,
-    /// The latest attempt that has brought an answer.
-    newest_answer: u64,
-    /// The same for the answers of leaders to reads, which may be ahead of the replica here.
+    /// The latest attempt that has brought a reply.
+    newest_reply: u64,
+    /// The same for the replies of leaders to reads, which may be ahead of the replica here.
     newest_read: u64,
     /// Some items will be sent again.
     rewound: bool,
@@ -177,12 +177,12 @@ impl Queue {
         self.bytes + self.items.len() * size_of::<Item>()
     }
 
-    /// The size by which the answer to a command limits the next ones.
+    /// The size by which the reply to a command limits the next ones.
     #[inline]
-    pub(super) fn weight(&self, id: u64, answer: usize, context: &Context<'_>) -> usize {
-        let paced = context.paced_reply(answer);
+    pub(super) fn weight(&self, id: u64, reply: usize, context: &Context<'_>) -> usize {
+        let paced = context.paced_reply(reply);
         let has_waited = || self.item(id).is_some_and(|it| !it.writes) || self.paced.contains(&id);
-        if paced < answer && has_waited() { paced } else { answer }
+        if paced < reply && has_waited() { paced } else { reply }
     }
 
     /// Whether a command is on its way.
@@ -203,10 +203,10 @@ impl Queue {
     /// Whether the next command waits for a long write. A leader refuses writes while it proposes
     /// one, so the whole queue would be sent again for each of them.
     pub(super) fn awaits_long_write(&self, context: &Context<'_>) -> bool {
-        let most = context.config.limits.entry_bytes;
-        let is_long = |item: &Item| item.writes && !item.done && item.args.len() > most;
+        let max = context.config.limits.entry_bytes;
+        let is_long = |item: &Item| item.writes && !item.done && item.args.len() > max;
         (1..self.refused).contains(&self.next)
-            && context.sessions.room.is_limited()
+            && context.sessions.headroom.is_limited()
             && self.item(self.next - 1).is_some_and(is_long)
     }
 
@@ -232,10 +232,10 @@ impl Queue {
             attempt: 0,
             in_doubt: false,
             first_attempt: 0,
-            least_attempt: 0,
+            min_attempt: 0,
             passed_before: u64::MAX,
             done: false,
-            is_answered: false,
+            has_reply: false,
             deadline,
         });
     }
@@ -286,7 +286,7 @@ impl Queue {
     }
 
     /// The last number before the oldest write that is not done. No write up to it is sent again,
-    /// so the replicas may forget those answers.
+    /// so the replicas may forget those replies.
     pub(super) fn settled(&mut self) -> u64 {
         self.seek_unsettled();
         let number = self.item(self.unsettled).and_then(|item| item.number);
@@ -356,8 +356,8 @@ impl Queue {
         }
     }
 
-    /// Whether an answer counts. Along the reads of a client, the attempts that answer them never
-    /// fall. So an answer that is too old is ignored, and one that is too new fails its read.
+    /// Whether a reply counts. Along the reads of a client, the attempts that answer them never
+    /// fall. So a reply that is too old is ignored, and one that is too new fails its read.
     pub(super) fn admits(
         &mut self,
         partition: PartitionId,
@@ -367,25 +367,25 @@ impl Queue {
     ) -> bool {
         let item = id.checked_sub(self.first).and_then(|at| self.items.get_mut(at as usize));
         let Some(item) = item.filter(|item| !item.done) else { return false };
-        // This answer may show a newer state than a later read of the client has seen.
+        // This reply may show a newer state than a later read of the client has seen.
         if attempt >= item.passed_before {
-            context.answer(partition, item.origin, item.proto, |reply| reply.error(PASSED));
+            context.reply_to(partition, item.origin, item.proto, |reply| reply.error(PASSED));
             self.finish(id);
             return false;
         }
-        // The answers of a slow attempt still count, as long as they all come first.
-        let is_next = id == self.first && self.newest_answer <= attempt;
-        if attempt < item.least_attempt && !is_next {
+        // The replies of a slow attempt still count, as long as they all come first.
+        let is_next = id == self.first && self.newest_reply <= attempt;
+        if attempt < item.min_attempt && !is_next {
             return false;
         }
-        item.is_answered = true;
-        self.newest_answer = self.newest_answer.max(attempt);
+        item.has_reply = true;
+        self.newest_reply = self.newest_reply.max(attempt);
         true
     }
 
     /// A leader has answered a command in `attempt`.
     #[inline]
-    pub(super) fn note_answer(&mut self, id: u64, attempt: u64) {
+    pub(super) fn note_reply(&mut self, id: u64, attempt: u64) {
         if attempt > self.newest_read && self.reader(id).is_some() {
             self.newest_read = attempt;
         }
@@ -393,7 +393,7 @@ impl Queue {
 
     /// Finishes a command that the replica here has taken in `attempt`.
     pub(super) fn finish_here(&mut self, id: u64, attempt: u64) {
-        self.newest_answer = attempt;
+        self.newest_reply = attempt;
         // Any other read follows the open reads of its client, and waits for them in the replica.
         if self.item(id).is_some_and(|item| item.before.is_some()) {
             self.newest_read = attempt;
@@ -429,7 +429,7 @@ impl Queue {
         Some(origin)
     }
 
-    /// Whether the oldest command has waited for its whole patience.
+    /// Whether the oldest command has waited for its whole request timeout.
     pub(super) fn is_first_overdue(&self, now: Instant) -> bool {
         self.items.front().is_some_and(|item| item.deadline <= now)
     }
@@ -500,10 +500,10 @@ impl Queue {
         })
     }
 
-    /// Takes numbers back from the last numbered writes, down to `least`, if no leader can have
+    /// Takes numbers back from the last numbered writes, down to `min`, if no leader can have
     /// taken them.
-    fn take_numbers_back(&mut self, least: u64) {
-        while self.reached > least {
+    fn take_numbers_back(&mut self, min: u64) {
+        while self.reached > min {
             let item = &mut self.items[(self.reached - 1 - self.first) as usize];
             // Numbers have no gaps, so all writes before this command keep theirs too.
             if item.keeps_number() {
@@ -559,7 +559,7 @@ impl Queue {
 
     /// The leader still works on a command, which gets more time.
     pub(super) fn note_running(&mut self, id: u64, attempt: u64, context: &Context<'_>) {
-        let deadline = context.now.mono.plus(context.config.timing.patience);
+        let deadline = context.now.mono.plus(context.config.timing.request_timeout);
         let at = id.checked_sub(self.first).map(|at| at as usize);
         if let Some(item) = at.and_then(|at| self.items.get_mut(at)) {
             item.deadline = item.deadline.max(deadline);

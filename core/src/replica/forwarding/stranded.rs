@@ -1,7 +1,7 @@
 //! The commands of a node that has missed the pause of a resharding, after their partition is gone.
 //!
 //! A leader may have applied some of their writes before its seal. So the former replicas keep
-//! their [`Answers`], and this node asks them. All other commands go back to the engines of their
+//! their [`Replies`], and this node asks them. All other commands go back to the engines of their
 //! clients, which send them to the new partitions.
 //!
 //! **Invariant: only a replica that has applied the last seal says that a write was not applied.**
@@ -12,9 +12,9 @@ use alloc::vec::Vec;
 use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{Answer, Fate, Forward, Manner};
+use crate::message::{Fate, Forward, ForwardReply, Manner};
 use crate::replica::Replica;
-use crate::replica::forwarding::{Answers, Outbox};
+use crate::replica::forwarding::{Outbox, Replies};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Phase, Ring};
 use crate::time::Instant;
@@ -28,15 +28,15 @@ const EPOCHS_OF_RETRY: u64 = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Stranded {
     waiting: BTreeMap<PartitionId, Waiting>,
-    /// The answers of its replicas before the last resharding.
-    answers: BTreeMap<PartitionId, FormerAnswers>,
+    /// The replies of its replicas before the last resharding.
+    replies: BTreeMap<PartitionId, FormerReplies>,
     due: Option<Instant>,
 }
 
-/// The answers of a replica whose partition is gone.
+/// The replies of a replica whose partition is gone.
 #[derive(Debug)]
-struct FormerAnswers {
-    answers: Answers,
+struct FormerReplies {
+    replies: Replies,
     /// Whether the replica has applied the last seal, and so every write of its partition.
     is_complete: bool,
 }
@@ -64,8 +64,8 @@ impl Stranded {
         self.due
     }
 
-    /// Keeps the answers of a replica whose partition has served keys in the ring `before`.
-    pub(crate) fn keep_answers(
+    /// Keeps the replies of a replica whose partition has served keys in the ring `before`.
+    pub(crate) fn keep_replies(
         &mut self,
         replica: &mut Replica,
         before: &Ring,
@@ -76,13 +76,13 @@ impl Stranded {
         let has_applied_seal = seal.is_some_and(|since| replica.base.store.seal() == (since, true));
         // After more changes of the ring, the partition may have taken writes between two seals.
         let is_complete = has_applied_seal && ring.epoch().0 < before.epoch().0 + EPOCHS_OF_RETRY;
-        let mut answers = core::mem::take(&mut replica.answers);
-        // Only a node that has missed the pause will ask, so large answers are of no use otherwise.
+        let mut replies = core::mem::take(&mut replica.replies);
+        // Only a node that has missed the pause will ask, so large replies are of no use otherwise.
         let is_missed = ring.nodes().any(|node| !ring.had_paused(node));
-        answers.shed(if is_missed { context.config.limits.forwarded_bytes } else { 0 });
-        self.answers.retain(|id, _| before.has(*id));
+        replies.shed(if is_missed { context.config.limits.forwarded_bytes } else { 0 });
+        self.replies.retain(|id, _| before.has(*id));
         if !replica.base.is_corrupt() {
-            self.answers.insert(replica.base.id, FormerAnswers { answers, is_complete });
+            self.replies.insert(replica.base.id, FormerReplies { replies, is_complete });
         }
     }
 
@@ -117,14 +117,14 @@ impl Stranded {
         context: &mut Context<'_>,
     ) -> bool {
         let &Forward {
-            partition, life, attempt: INQUIRY, id, write: Some(sequence), proto, ..
+            partition, boot, attempt: INQUIRY, id, write: Some(sequence), proto, ..
         } = forward
         else {
             return false;
         };
-        let origin = Origin::Peer { node, life, attempt: INQUIRY, id };
-        match outcome(self.answers.get(&partition), Forwarded { node, sequence, proto }) {
-            Some(Outcome::Applied(reply)) => context.answer_bytes(partition, origin, &reply),
+        let origin = Origin::Peer { node, boot, attempt: INQUIRY, id };
+        match outcome(self.replies.get(&partition), Forwarded { node, sequence, proto }) {
+            Some(Outcome::Applied(reply)) => context.reply_bytes_to(partition, origin, &reply),
             Some(Outcome::NotApplied) => {
                 context.not_taken(partition, origin, Fate::Overwritten, Term(0), None);
             }
@@ -134,26 +134,26 @@ impl Stranded {
         true
     }
 
-    /// Takes the answer of a former replica.
+    /// Takes the reply of a former replica.
     #[cold]
-    pub(crate) fn on_answer(
+    pub(crate) fn on_reply(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         bytes: &[u8],
         context: &mut Context<'_>,
     ) {
-        let waiting = self.waiting.get_mut(&answer.partition);
-        if let Some(write) = waiting.and_then(|it| it.commands.get_mut(answer.id as usize))
-            && answer.attempt == INQUIRY
-            && matches!(answer.fate, Fate::Done | Fate::Overwritten)
-            && name_of(write.as_ref()).is_some_and(|name| name.sequence.life == answer.life)
+        let waiting = self.waiting.get_mut(&reply.partition);
+        if let Some(write) = waiting.and_then(|it| it.commands.get_mut(reply.id as usize))
+            && reply.attempt == INQUIRY
+            && matches!(reply.fate, Fate::Done | Fate::Overwritten)
+            && name_of(write.as_ref()).is_some_and(|name| name.sequence.boot == reply.boot)
         {
-            let outcome = if answer.fate == Fate::Done {
+            let outcome = if reply.fate == Fate::Done {
                 Outcome::Applied(bytes.to_vec())
             } else {
                 Outcome::NotApplied
             };
-            settle(answer.partition, write, outcome, context);
+            settle(reply.partition, write, outcome, context);
             self.due = Some(context.now.mono);
         }
     }
@@ -167,7 +167,7 @@ impl Stranded {
         self.waiting.retain(|id, waiting| {
             if waiting.ask_at <= now {
                 waiting.ask_at = again;
-                waiting.ask(*id, self.answers.get(id), context);
+                waiting.ask(*id, self.replies.get(id), context);
             }
             // One write in doubt holds all commands back, so that they keep their order.
             let stays = context.ring.has(*id)
@@ -183,11 +183,12 @@ impl Stranded {
 }
 
 impl Waiting {
-    /// Asks the next former replica about all writes in doubt, as long as their patience lasts.
+    /// Asks the next former replica about all writes in doubt, as long as their request timeout
+    /// lasts.
     fn ask(
         &mut self,
         partition: PartitionId,
-        own: Option<&FormerAnswers>,
+        own: Option<&FormerReplies>,
         context: &mut Context<'_>,
     ) {
         self.nodes.iter().for_each(|node| context.need(*node));
@@ -199,7 +200,7 @@ impl Waiting {
             let Some((write, name)) = place.as_ref().zip(name_of(place.as_ref())) else { continue };
             if let Some(outcome) = outcome(own, name) {
                 settle(partition, place, outcome, context);
-            } else if context.now.mono.since(write.since) >= context.config.timing.patience {
+            } else if context.now.mono.since(write.since) >= context.config.timing.request_timeout {
                 context.lose(partition, write.origin);
                 *place = None;
             } else if let Some(to) = to.filter(|to| !context.clogged(*to))
@@ -209,7 +210,7 @@ impl Waiting {
                 let forward = Forward {
                     partition,
                     term: Term(0),
-                    life: name.sequence.life,
+                    boot: name.sequence.boot,
                     attempt: INQUIRY,
                     place: 0,
                     id,
@@ -230,14 +231,14 @@ fn name_of(command: Option<&StoredRequest>) -> Option<Forwarded> {
     command?.forwarded
 }
 
-/// `None` if these answers do not tell.
-fn outcome(kept: Option<&FormerAnswers>, write: Forwarded) -> Option<Outcome> {
-    let FormerAnswers { answers, is_complete } = kept?;
-    if let Some(reply) = answers.answer(write.node, write.sequence) {
+/// `None` if these replies do not tell.
+fn outcome(kept: Option<&FormerReplies>, write: Forwarded) -> Option<Outcome> {
+    let FormerReplies { replies, is_complete } = kept?;
+    if let Some(reply) = replies.reply(write.node, write.sequence) {
         return Some(Outcome::Applied(reply));
     }
     // A replica without the last seal may lack the write only because it lags.
-    let is_surely_missing = *is_complete && !answers.has_applied(write);
+    let is_surely_missing = *is_complete && !replies.has_applied(write);
     is_surely_missing.then_some(Outcome::NotApplied)
 }
 
@@ -250,7 +251,7 @@ fn settle(
 ) {
     let mut write = place.take().expect("it was in doubt");
     match outcome {
-        Outcome::Applied(reply) => context.answer_bytes(id, write.origin, &reply),
+        Outcome::Applied(reply) => context.reply_bytes_to(id, write.origin, &reply),
         Outcome::NotApplied => {
             write.forwarded = None;
             *place = Some(write);

@@ -13,6 +13,7 @@ use crate::bytes::{Malformed, put_u32};
 use crate::command::{self, CommandId, IDLETIME};
 use crate::context::eviction_choice::{self, Round, Victims};
 use crate::context::{Context, Request};
+use crate::headroom::{Occupancy, Policy};
 use crate::ids::{Index, Key, NodeId};
 use crate::message::{self, Message};
 use crate::replica::Replica;
@@ -23,14 +24,13 @@ use crate::replica::snapshot::backup::Holds;
 use crate::replica::transactions::participant::Participant;
 use crate::resp::Reply;
 use crate::ring::Level;
-use crate::room::{Occupancy, Policy};
 use crate::store::Store;
 use crate::time::Instant;
 
 const FREQ: CommandId = CommandId::named("object|freq");
 
 /// A follower sends its accesses with each measurement, or once they have this many bytes.
-const MOST_UNTOLD: usize = 4 << 10;
+const MAX_UNTOLD: usize = 4 << 10;
 
 /// What a replica keeps for eviction.
 #[derive(Debug, Default)]
@@ -62,13 +62,13 @@ struct Served {
 pub(crate) struct Demand {
     bytes: u64,
     node: NodeId,
-    room: Occupancy,
+    headroom: Occupancy,
 }
 
 impl Demand {
     /// Bytes that the node asks of all its partitions.
     pub(crate) fn excess(&self) -> u64 {
-        self.room.excess()
+        self.headroom.excess()
     }
 }
 
@@ -86,7 +86,7 @@ impl Eviction {
     /// The key with this hash is used now. Every access ends here.
     fn note(&mut self, hash: u32, context: &mut Context<'_>) {
         if let Some(accesses) = &mut self.victims.accesses {
-            accesses.note(hash, context.now.mono, context.chance);
+            accesses.note(hash, context.now.mono, context.rng);
         } else if let Some(untold) = &mut self.untold {
             put_u32(untold, hash);
         }
@@ -111,17 +111,20 @@ impl Eviction {
             return None;
         }
         let nodes = context.ring.row(base.id).nodes();
-        let rooms = nodes.filter_map(|node| Some((node, context.peers.rooms.of(node)?)));
+        let headrooms = nodes.filter_map(|node| Some((node, context.peers.headrooms.of(node)?)));
         let for_idle_times = self.has_idle_times.then_some(Policy::AllKeysLru);
-        let policies = rooms.clone().map(|(_, room)| room.policy).chain(for_idle_times);
+        let policies = headrooms.clone().map(|(_, headroom)| headroom.policy).chain(for_idle_times);
         self.victims.follow(policies, &base.store, context);
-        let demands = rooms.filter(|(_, room)| room.excess() > 0).map(|(node, room)| Demand {
-            bytes: eviction_choice::demanded(&base.store, room),
-            node,
-            room: *room,
-        });
+        let demands =
+            headrooms.filter(|(_, headroom)| headroom.excess() > 0).map(|(node, headroom)| {
+                Demand {
+                    bytes: eviction_choice::demanded(&base.store, headroom),
+                    node,
+                    headroom: *headroom,
+                }
+            });
         let is_fresh =
-            |node| context.peers.rooms.is_fresh(node, context.now.mono, &context.config.timing);
+            |node| context.peers.headrooms.is_fresh(node, context.now.mono, &context.config.timing);
         let is_up_to_date = |node| self.goes_on_for(node) || self.has_evicted(base, node, context);
         let counts = |&Demand { bytes, node, .. }: &Demand| {
             bytes > 0
@@ -157,7 +160,7 @@ impl Eviction {
         let now = context.now.mono;
         let config = context.config;
         let is_same_report = self.served.is_some_and(|Served { node, used, at }| {
-            (node, used) == (demand.node, demand.room.used.memory)
+            (node, used) == (demand.node, demand.headroom.used.memory)
                 && now.since(at) < config.timing.resend_every
         });
         // An entry that another leader has replaced will never be applied.
@@ -179,11 +182,12 @@ impl Eviction {
         let index = base.batch_index();
         let mut operation = Vec::new();
         let Self { victims, round, .. } = self;
-        let mut victims = victims.choose(&base.store, &demand.room, round, context);
+        let mut victims = victims.choose(&base.store, &demand.headroom, round, context);
         if let Some(locked) = participant.locks() {
             victims.retain(|victim| !locked.covers(victim.key.name));
         }
-        self.served = Some(Served { node: demand.node, used: demand.room.used.memory, at: now });
+        self.served =
+            Some(Served { node: demand.node, used: demand.headroom.used.memory, at: now });
         if victims.is_empty() {
             return false;
         }
@@ -193,7 +197,7 @@ impl Eviction {
         }
         base.push_operation(|entry| entry.extend_from_slice(&operation));
         self.last = index;
-        self.cause = Some(demand.room);
+        self.cause = Some(demand.headroom);
         true
     }
 
@@ -249,7 +253,7 @@ impl Eviction {
         if self.tracks_accesses() {
             list(&base.store, &mut |key| self.note(command::access_hash(key, secret), context));
         }
-        if self.untold.as_ref().is_some_and(|untold| untold.len() >= MOST_UNTOLD) {
+        if self.untold.as_ref().is_some_and(|untold| untold.len() >= MAX_UNTOLD) {
             self.tell_accesses(base, context);
         }
     }
@@ -259,7 +263,7 @@ impl Eviction {
         let Some(untold) = self.untold.as_mut().map(core::mem::take) else { return };
         let is_open = |to: &NodeId| *to != context.config.node && !context.clogged(*to);
         if let Some(leader) = base.raft.leader().filter(is_open) {
-            for hashes in untold.chunks(MOST_UNTOLD) {
+            for hashes in untold.chunks(MAX_UNTOLD) {
                 message::send(
                     &mut context.out.sends,
                     leader.0,
@@ -294,14 +298,14 @@ impl Eviction {
     }
 
     /// A read has run, with this many `hits`. The functions of OBJECT IDLETIME and FREQ know only
-    /// the store, so their `answer` is replaced here.
+    /// the store, so their `reply` is replaced here.
     #[cold]
     pub(in crate::replica) fn note_read(
         &mut self,
         base: &Base,
         request: &Request<'_>,
         hits: u64,
-        answer: &mut Vec<u8>,
+        response: &mut Vec<u8>,
         context: &mut Context<'_>,
     ) {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
@@ -327,12 +331,12 @@ impl Eviction {
         }
         let key = command::keys_of(spec, args, keyspace).next().expect("the read has found it");
         let now = context.now.mono;
-        answer.clear();
-        let mut reply = Reply::new(answer, proto);
+        response.clear();
+        let mut reply = Reply::new(response, proto);
         match spec.id {
             FREQ => reply.count(accesses.heat(key, now).frequency.into()),
             _ if accesses.by_frequency => reply.error(NO_IDLE_TIME),
-            _ => reply.count(accesses.least_idle(key, now).as_millis() / 1_000),
+            _ => reply.count(accesses.min_idle(key, now).as_millis() / 1_000),
         }
     }
 }
@@ -350,6 +354,7 @@ const NO_IDLE_TIME: &str = "ERR An LFU maxmemory policy is selected, idle time n
     adjust.";
 
 fn leader_wants_accesses(base: &Base, context: &Context<'_>) -> bool {
-    let wants = |node| context.peers.rooms.of(node).is_some_and(|it| it.policy.needs_accesses());
+    let wants =
+        |node| context.peers.headrooms.of(node).is_some_and(|it| it.policy.needs_accesses());
     context.partitioning.has(base.id) && context.ring.row(base.id).nodes().any(wants)
 }

@@ -25,21 +25,21 @@
 //! at once. But the next entry waits for a commit, so a fixed number would fall behind the clients.
 //!
 //! **Invariant: expiry may remove a key for each command of the same time, and a batch in each
-//! millisecond beyond that, up to [`MOST_OPERATIONS`] batches for each commit.** So slow commits
+//! millisecond beyond that, up to [`MAX_OPERATIONS`] batches for each commit.** So slow commits
 //! lower the pace only once an entry reaches that limit.
 
 use crate::command;
 use crate::context::Context;
+use crate::headroom::Occupancy;
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::transactions::participant::Participant;
-use crate::room::Occupancy;
 use crate::store::Store;
 use crate::time::{Instant, Span, WallTime};
 
 /// The most operations in one entry.
-pub(in crate::replica) const MOST_OPERATIONS: usize = 256;
+pub(in crate::replica) const MAX_OPERATIONS: usize = 256;
 
 /// The longest wait for a deadline. A far deadline would overflow a [`Span`]. Also, the timer is
 /// monotonic, and the log clock may gain on it: that clock runs a little faster to stay near the
@@ -129,10 +129,10 @@ impl Expiry {
         let earned = earned_operations(last, now, store.next_deadline(), batch);
 
         // Without memory, writes would wait anyway, or be refused.
-        let rooms = &context.peers.rooms;
-        let is_urgent = rooms.of(context.config.node).is_some_and(Occupancy::lacks_headroom);
+        let headrooms = &context.peers.headrooms;
+        let is_urgent = headrooms.of(context.config.node).is_some_and(Occupancy::lacks_headroom);
         let allowed = if is_urgent { u64::MAX } else { earned };
-        let allowed = allowed.min(MOST_OPERATIONS as u64);
+        let allowed = allowed.min(MAX_OPERATIONS as u64);
 
         let keys = store.overdue(now.clock, (allowed * batch) as usize);
         // A read may wait for this entry, and an empty batch would not be proposed.
@@ -158,8 +158,8 @@ pub(in crate::replica) fn next_expiry(
     context: &Context<'_>,
 ) -> Option<WallTime> {
     let deadline = base.store.next_deadline()?;
-    // A piece of a transaction runs at the time of its locks, and may need keys that have expired
-    // since.
+    // A write set of a transaction runs at the time of its locks, and may need keys that have
+    // expired since.
     if participant.locks().is_some() {
         return None;
     }

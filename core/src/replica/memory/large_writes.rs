@@ -8,7 +8,7 @@
 
 use crate::budget::allowance::Class;
 use crate::budget::permits::{Purpose, Step};
-use crate::command::Piece;
+use crate::command::WriteSet;
 use crate::context::Context;
 use crate::ids::Index;
 use crate::message::AppendEntries;
@@ -32,8 +32,8 @@ impl Replica {
 
     /// The bytes of the large write under way. Without a leader it may never end, and counts as 0.
     pub(crate) fn large_write_bytes(&self, context: &Context<'_>) -> usize {
-        let patience = context.config.timing.patience;
-        let advances = self.has_large_batch() && self.base.raft.commits(context.now.mono, patience);
+        let timeout = context.config.timing.request_timeout;
+        let advances = self.has_large_batch() && self.base.raft.commits(context.now.mono, timeout);
         if advances { self.base.batch.bytes().max(self.logged_parts()) } else { 0 }
     }
 
@@ -42,7 +42,7 @@ impl Replica {
     pub(crate) fn transaction_bytes(&self, context: &Context<'_>) -> usize {
         let may_be_large = self.base.store.live_memory() > context.large_item();
         self.submissions.bytes()
-            + if may_be_large { Piece::kept_bytes(&self.base.store) } else { 0 }
+            + if may_be_large { WriteSet::kept_bytes(&self.base.store) } else { 0 }
     }
 
     /// Whether the entries of an append may join the log, as far as memory goes.
@@ -74,9 +74,10 @@ impl Replica {
         }
         let config = context.config;
         // No part tells the size of the whole.
-        let most = context.books.budget().allowance(config.engines);
+        let max = context.accounts.budget().allowance(config.engines);
         let steps = || [Step { class: Class::CatchUp, node: config.node }].into();
         let purpose = Purpose::CatchUp(self.base.id, before);
-        context.peers.rooms.permits.want(purpose, most, steps, context.now.mono) || bytes <= large
+        context.peers.headrooms.permits.want(purpose, max, steps, context.now.mono)
+            || bytes <= large
     }
 }

@@ -51,7 +51,7 @@ impl Memory {
         participant: &Participant,
         context: &Context<'_>,
     ) {
-        // A piece must trim streams as its draft did.
+        // A write set must trim streams as its draft did.
         if participant.locks().is_some() {
             return;
         }
@@ -74,10 +74,10 @@ impl Memory {
         let config = context.config;
         let free = free_memory(base, context)?;
         let mut bytes = self.part_of(base, participant, free);
-        let favoured = &mut context.peers.rooms.favoured;
+        let favoured = &mut context.peers.headrooms.favoured;
         if favoured.is_none_or(|(id, until)| id == base.id || until <= now) {
             // The time matters only if this replica is deleted first.
-            *favoured = Some((base.id, now.plus(config.timing.patience)));
+            *favoured = Some((base.id, now.plus(config.timing.request_timeout)));
             self.favoured_until = Some(base.batch_index());
             bytes = bytes.max(free.min(config.limits.result_bytes as u64));
         }
@@ -106,7 +106,7 @@ impl Replica {
 
     /// Whether the writes that it has taken leave room for another one.
     #[inline]
-    pub(super) fn has_log_room(&self) -> bool {
+    pub(super) fn has_log_headroom(&self) -> bool {
         let settled = self.applying.open_batch().unwrap_or(self.base.raft.commit());
         let taken = self.base.raft.log.bytes_after(settled) as usize + self.base.batch.bytes();
         !self.base.is_proposing() && taken <= self.memory.portion.open_log
@@ -126,13 +126,13 @@ impl Replica {
         if !portion.keeps_spare_log && self.base.raft.leads() {
             self.release_log(context);
         }
-        let drops = portion.lacks_snapshot_room && self.may_drop_keys();
+        let drops = portion.lacks_snapshot_headroom && self.may_drop_keys();
         if drops {
             self.base.store.clear(None, version_of(self.base.applied, u16::MAX.into()));
             self.base.store.take_events();
             self.history.begin(self.base.applied, &mut self.base.store);
             self.scrub.note_keys_dropped(&mut self.base, context.now.mono);
-            self.memory.portion.lacks_snapshot_room = false;
+            self.memory.portion.lacks_snapshot_headroom = false;
         }
         drops
     }
@@ -153,8 +153,8 @@ impl Replica {
             [self.memory.part_of(&self.base, &self.participant, free), free]
         });
         let [own, shared] = [own, shared].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
-        let most = context.config.limits.result_bytes;
-        DraftLimits { most, own, shared }
+        let max = context.config.limits.result_bytes;
+        DraftLimits { max, own, shared }
     }
 
     /// Lets another partition have the large quota, once the writes here need it no longer.
@@ -163,7 +163,7 @@ impl Replica {
         let is_over = |last| last <= self.settled().0 || !self.base.raft.leads();
         if self.memory.favoured_until.is_some_and(is_over) {
             self.memory.favoured_until = None;
-            context.peers.rooms.favoured.take_if(|(id, _)| *id == self.base.id);
+            context.peers.headrooms.favoured.take_if(|(id, _)| *id == self.base.id);
         }
     }
 
@@ -219,11 +219,12 @@ impl Replica {
 /// no quotas.
 fn free_memory(base: &Base, context: &Context<'_>) -> Option<u64> {
     let ring = context.ring;
-    let rooms = &context.peers.rooms;
-    let own = rooms.storable.filter(|_| ring.has(base.id))?;
+    let headrooms = &context.peers.headrooms;
+    let own = headrooms.storable.filter(|_| ring.has(base.id))?;
     // A follower that lags will have at least the keys that are here.
     let keys = base.store.live_memory() as u64;
-    let reports = context.holders_of(base.id, false).filter_map(|node| rooms.of(node));
-    let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
+    let reports = context.holders_of(base.id, false).filter_map(|node| headrooms.of(node));
+    let free = reports
+        .map(|headroom| headroom.hard_limit().saturating_sub(headroom.used.memory.max(keys)));
     Some(free.fold(own, u64::min))
 }

@@ -5,11 +5,11 @@
 //! it while the process has room.
 
 use crate::context::{Context, eviction_choice};
+use crate::headroom::{EVICTION_PAUSED, Policy, Usage};
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::snapshot::Snapshots;
-use crate::room::{EVICTION_PAUSED, Policy, Usage};
 use crate::time::Instant;
 
 /// Knows whether a replica is catching up after an absence. Meanwhile it may have keys that are

@@ -7,7 +7,7 @@
 //! * A subscription is answered once a leader has counted it. The commands here run like reads: by
 //!   the lease, or after a round. A new leader also waits until all earlier leases are over.
 //! * A new leader knows of no subscribers. Before its first command, it asks all nodes that it
-//!   hears. It waits for those that hear it too, up to half the patience of a client.
+//!   hears. It waits for those that hear it too, up to half the request timeout of a client.
 //! * Messages from one node to another have numbers, and heartbeats tell the last one. A node that
 //!   lacks a message closes its subscribers.
 //!
@@ -21,7 +21,7 @@ use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers};
 use crate::config::{self};
 use crate::context::{Context, Origin, Request};
-use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Manner, Message, Published, SubscriberList};
 use crate::peers::{Peer, Peers};
 use crate::replica::apply::long_commands::LongCommands;
@@ -35,7 +35,7 @@ use crate::store::KeyEvent;
 use crate::time::{Instant, Span};
 
 /// How long a new leader waits for the subscribers of a node, once that is not connected.
-const PATIENCE: Span = Span::millis(200);
+const TIMEOUT: Span = Span::millis(200);
 /// How soon a node is asked again.
 const ASK_EVERY: Span = Span::millis(50);
 
@@ -59,10 +59,10 @@ pub(crate) struct Channels {
 /// What is known of the subscribers of one node.
 #[derive(Debug)]
 struct Known {
-    life: Life,
+    boot: Boot,
     /// Whether the node has answered.
     listed: bool,
-    /// The last change that was counted, or that the answer must include.
+    /// The last change that was counted, or that the reply must include.
     number: u64,
     /// When it was first asked, and until when commands wait for it.
     asked_since: Instant,
@@ -72,14 +72,14 @@ struct Known {
 
 impl Known {
     /// A connected node that has not answered is slow, not gone. Without its list, its subscribers
-    /// would be closed. So commands wait longer, up to half the `patience` of a client.
-    fn extend_wait(&mut self, now: Instant, patience: Span) {
-        if self.ask_at < self.wait_until && self.ask_at.plus(PATIENCE) <= now {
+    /// would be closed. So commands wait longer, up to half the `timeout` of a client.
+    fn extend_wait(&mut self, now: Instant, timeout: Span) {
+        if self.ask_at < self.wait_until && self.ask_at.plus(TIMEOUT) <= now {
             // No command has waited, so a lost request was not repeated in its time.
             self.asked_since = now;
         }
-        let latest = self.asked_since.plus(Span(patience.0 / 2));
-        self.wait_until = self.wait_until.max(now.plus(PATIENCE).min(latest));
+        let latest = self.asked_since.plus(Span(timeout.0 / 2));
+        self.wait_until = self.wait_until.max(now.plus(TIMEOUT).min(latest));
     }
 }
 
@@ -151,13 +151,13 @@ impl Channels {
     /// Whether the contact with a node has ended, and what is known of it still holds. It had no
     /// subscribers, or the contact would have lasted, and it gets none without asking this leader.
     fn needs_no_contact(&self, peer: &Peer) -> bool {
-        let is_listed = |known: &Known| known.listed && known.life == peer.life;
+        let is_listed = |known: &Known| known.listed && known.boot == peer.boot;
         !peer.contact.is_open() && self.nodes.get(&peer.node).is_some_and(is_listed)
     }
 
-    /// Whether a later life of a node is known.
-    fn is_over(&self, node: NodeId, life: Life) -> bool {
-        self.nodes.get(&node).is_some_and(|known| life < known.life)
+    /// Whether a later boot of a node is known.
+    fn is_over(&self, node: NodeId, boot: Boot) -> bool {
+        self.nodes.get(&node).is_some_and(|known| boot < known.boot)
     }
 
     /// Takes all subscribers of a node.
@@ -233,7 +233,7 @@ impl Channels {
             known.listed = false;
             known.ask_at = now;
             known.asked_since = now;
-            known.wait_until = now.plus(PATIENCE);
+            known.wait_until = now.plus(TIMEOUT);
             return false;
         }
         for at in (2..args.len().saturating_sub(1)).step_by(2) {
@@ -371,25 +371,25 @@ impl Channels {
             if self.needs_no_contact(peer) {
                 continue;
             }
-            let may_answer = peer.alive || peer.is_being_contacted(now);
+            let may_reply = peer.alive || peer.is_being_contacted(now);
             let known = self.nodes.get(&peer.node);
-            // The subscribers of a node end with its life.
-            if known.is_some_and(|known| !may_answer || known.life != peer.life) {
+            // The subscribers of a node end with its boot.
+            if known.is_some_and(|known| !may_reply || known.boot != peer.boot) {
                 self.forget(peer.node, me);
             }
-            if !may_answer {
+            if !may_reply {
                 continue;
             }
             let known = self.nodes.entry(peer.node).or_insert(Known {
-                life: peer.life,
+                boot: peer.boot,
                 listed: false,
                 number: 0,
                 asked_since: now,
-                wait_until: now.plus(PATIENCE),
+                wait_until: now.plus(TIMEOUT),
                 ask_at: now,
             });
             if !known.listed && context.peers.seems(peer.node, now, Peers::connected) {
-                known.extend_wait(now, context.config.timing.patience);
+                known.extend_wait(now, context.config.timing.request_timeout);
             }
             if !known.listed && known.ask_at <= now {
                 known.ask_at = now.plus(ASK_EVERY);
@@ -411,7 +411,7 @@ impl Channels {
         let mut sums = Vec::new();
         listeners.engines.put_sums(&mut sums);
         let known = Known {
-            life: Life(0),
+            boot: Boot(0),
             listed: false,
             number: 0,
             asked_since: now,
@@ -419,7 +419,7 @@ impl Channels {
             ask_at: now,
         };
         self.nodes.insert(me, known);
-        let taken = self.take_sums(me, me, listeners.number(context.life), &sums);
+        let taken = self.take_sums(me, me, listeners.number(context.boot), &sums);
         debug_assert!(taken.is_ok(), "they were just encoded");
     }
 
@@ -431,7 +431,7 @@ impl Channels {
         list: &SubscriberList<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        context.sessions.room.take(list.sums.len());
+        context.sessions.headroom.take(list.sums.len());
         if base.raft.leading_term() == Some(list.term) && self.term == list.term {
             self.take_sums(from, context.config.node, list.number, list.sums)?;
             context.receipts.note_list(from);
@@ -455,13 +455,13 @@ impl Channels {
         let origin = command.origin;
         let proto = command.proto;
         if base.store.is_sealed() {
-            context.answer(base.id, origin, proto, |reply| reply.error(SEALED));
+            context.reply_to(base.id, origin, proto, |reply| reply.error(SEALED));
             return true;
         }
         if let Scope::Subscribe(kind) = command.spec.scope {
             let node = match origin {
-                // The numbers of an ended life mean nothing, and no client waits for the answer.
-                Origin::Peer { node, life, .. } if self.is_over(node, life) => {
+                // The numbers of an ended boot mean nothing, and no client waits for the reply.
+                Origin::Peer { node, boot, .. } if self.is_over(node, boot) => {
                     return true;
                 }
                 Origin::Peer { node, .. } => node,
@@ -471,9 +471,9 @@ impl Channels {
             let me = context.config.node;
             let before = self.for_others;
             let counted = self.take_change(node, me, kind, &args, context.now.mono);
-            context.sessions.room.take(self.for_others.saturating_sub(before));
+            context.sessions.headroom.take(self.for_others.saturating_sub(before));
             if counted {
-                context.answer(base.id, origin, proto, |reply| reply.simple("OK"));
+                context.reply_to(base.id, origin, proto, |reply| reply.simple("OK"));
             }
             return counted;
         }
@@ -481,12 +481,12 @@ impl Channels {
             let shard = command.spec.name == "spublish";
             let event = EventPlace::default();
             let reached = self.publish(base, shard, event, args.at(1), args.at(2), context);
-            context.answer_publish(base.id, origin, &reached);
+            context.reply_to_publish(base.id, origin, &reached);
             return true;
         }
         let subscribers = &self.subscribers;
         let ring = context.ring;
-        context.answer(base.id, origin, proto, |reply| {
+        context.reply_to(base.id, origin, proto, |reply| {
             subscribers.describe(command.spec, &args, base.id, ring, reply);
         });
         true
@@ -531,7 +531,7 @@ impl Channels {
     }
 }
 
-/// Whether a command is still worth running. A node that does not hear this one gets no answer. It
+/// Whether a command is still worth running. A node that does not hear this one gets no reply. It
 /// sends the command again, unless that is a message. After a cut, those arrive ahead of its next
 /// heartbeat.
 fn is_awaited(command: &WaitingRead, context: &Context<'_>) -> bool {
@@ -558,7 +558,7 @@ pub(in crate::replica) fn repeat_latest_change(
 ) {
     let mut buffer = ArgsBuffer::default();
     let args = buffer.decode(change).expect("it was encoded here");
-    let latest = context.sessions.channels.listeners(id).number(context.life);
+    let latest = context.sessions.channels.listeners(id).number(context.boot);
     if args.at(1) == latest.to_le_bytes() {
         let origin = Origin::None;
         let keyspace = Keyspace(0);

@@ -28,7 +28,7 @@ use crate::time::Span;
 
 /// After a restart of all nodes, the first leader applies old entries again. Their events are no
 /// news if they are older than this. A leader's own entries are news at any age.
-const MOST_AGE: Span = Span::millis(10_000);
+const MAX_AGE: Span = Span::millis(10_000);
 
 impl Channels {
     /// Takes the events of this turn. Only the leader keeps them.
@@ -43,7 +43,7 @@ impl Channels {
             }
             return;
         }
-        let oldest = base.clock(context).0.saturating_sub(MOST_AGE.0 / 1_000_000);
+        let oldest = base.clock(context).0.saturating_sub(MAX_AGE.0 / 1_000_000);
         for event in events {
             let entry = base.raft.log.entry(index_of(event.version));
             let (term, bytes) = entry.expect("entries are held until the end of the turn");

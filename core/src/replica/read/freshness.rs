@@ -1,4 +1,4 @@
-//! How fresh a replica is, for clients that accept slightly old answers (READONLY).
+//! How fresh a replica is, for clients that accept slightly old replies (READONLY).
 //!
 //! Invariant: everything that was acknowledged before `as_of` is applied here. To learn this, a
 //! replica asks its leader for the last entry that has changed a key. Once that entry is applied
@@ -28,12 +28,12 @@ impl Freshness {
         self.as_of.map(|as_of| now.since(as_of))
     }
 
-    /// Whether to ask the leader now. Not within `patience` of an open question, nor while the last
-    /// answer may become useful. That ends when it is as old as `most`. Otherwise a replica that
-    /// always lags a little would never use an answer.
-    pub(crate) fn ask(&mut self, now: Instant, patience: Span, most: Span) -> bool {
-        let waits = self.asked.is_some_and(|asked| now.since(asked) < patience)
-            || self.told.is_some_and(|(asked, _)| now.since(asked) < most);
+    /// Whether to ask the leader now. Not within `timeout` of an open question, nor while the last
+    /// reply may become useful. That ends when it is as old as `max`. Otherwise a replica that
+    /// always lags a little would never use a reply.
+    pub(crate) fn ask(&mut self, now: Instant, timeout: Span, max: Span) -> bool {
+        let waits = self.asked.is_some_and(|asked| now.since(asked) < timeout)
+            || self.told.is_some_and(|(asked, _)| now.since(asked) < max);
         if !waits {
             self.asked = Some(now);
         }
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn late_answers_make_nothing_fresher() {
+    fn late_replies_make_nothing_fresher() {
         let mut known = Freshness::default();
         assert!(ask(&mut known, 100) && ask(&mut known, 300), "the first one is lost");
         known.take(Instant(300), Index(7));

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Date, LATEST, Outcome, Reading, Scope, Spec};
-use crate::context::read_queue::{awaits_room, room_for_reply};
+use crate::context::read_queue::{awaits_headroom, headroom_for_reply};
 use crate::context::{Context, Request, scan};
 use crate::entry::Forwarded;
 use crate::message::Manner;
@@ -34,19 +34,19 @@ impl Replica {
             return Found::MustWait;
         }
 
-        let chance = if spec.is_random { context.chance.bits() } else { 0 };
+        let seed = if spec.is_random { context.rng.bits() } else { 0 };
         let found = Cell::new(command::Found::default());
         let reading = Reading {
             log: self.base.applied_at(),
             clock: self.clock_of_read(spec, arrived, context),
-            chance,
+            seed,
             found: &found,
             steps: context.config.limits.steps,
         };
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
-        let most = room_for_reply(request, self.reads.found_bytes, context);
-        let mut reply = Bounded::new(&mut bytes, *proto, most);
+        let max = headroom_for_reply(request, self.reads.found_bytes, context);
+        let mut reply = Bounded::new(&mut bytes, *proto, max);
         let error = refusal(request, &self.base.store).or(is_locked.then_some(command::LOCKED));
         let is_overtaken = request.forwarded.is_some_and(|next| self.has_passed(request, next));
         let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
@@ -59,8 +59,9 @@ impl Replica {
             self.run_read(request, reading, &mut reply, context)
         };
         let is_done = outcome == Outcome::Done;
-        let lacks_room = is_done && reply.is_spent() && awaits_room(request, &mut reply, context);
-        if !is_done || lacks_room {
+        let lacks_headroom =
+            is_done && reply.is_spent() && awaits_headroom(request, &mut reply, context);
+        if !is_done || lacks_headroom {
             *context.scratch = bytes;
             let waits = outcome == Outcome::Overdue;
             return if waits {
@@ -79,15 +80,15 @@ impl Replica {
             date.put(&mut bytes);
         }
         // With a share, replies are bounded by their real sizes.
-        self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
-        Found::Answer(bytes, found.get())
+        self.reads.finds.note(if context.sessions.headroom.is_limited() { 0 } else { bytes.len() });
+        Found::ForwardReply(bytes, found.get())
     }
 
     /// Whether a repeated read can no longer take effect before the `next` write of its client.
     #[cold]
     fn has_passed(&self, read: &Request<'_>, next: Forwarded) -> bool {
-        let version = self.answers.version_of(next);
-        self.answers.has_applied(next)
+        let version = self.replies.version_of(next);
+        self.replies.has_applied(next)
             && !read.command().is_unchanged_since(version, &self.base.store, self.base.applied_at())
     }
 
@@ -129,7 +130,7 @@ impl Replica {
     ) -> Option<(Vec<u8>, command::Found)> {
         let may_read = !self.base.is_corrupt() && !request.spec.runs_script();
         match may_read.then(|| self.look(request, Some(self.base.applied_at()), context))? {
-            Found::Answer(reply, lookups) => Some((reply, lookups)),
+            Found::ForwardReply(reply, lookups) => Some((reply, lookups)),
             Found::MustWait | Found::Long(_) | Found::Script => None,
         }
     }

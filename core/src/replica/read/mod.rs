@@ -14,7 +14,7 @@
 //!
 //! A READONLY read at a follower does not pass through `reads`. The engine checks `freshness` and
 //! `unapplied` in `engine/clients/route/cluster_mode.rs`, and then calls
-//! [`Replica::answer_from_applied`](super::Replica::answer_from_applied), which is in `changes`.
+//! [`Replica::reply_from_applied`](super::Replica::answer_from_applied), which is in `changes`.
 
 pub(super) mod changes;
 pub(super) mod freshness;

@@ -20,7 +20,7 @@ use crate::replica::{CHANGES_HOLD, Replica};
 use crate::time::{Instant, Span};
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
-const MOST_HOLD: Span = Span::millis(1_000);
+const MAX_HOLD: Span = Span::millis(1_000);
 
 /// The queries that wait at a leader.
 #[derive(Debug, Default)]
@@ -38,14 +38,14 @@ struct WaitingQuery {
     /// The round that confirms the leadership; 0 if the lease held.
     round: u64,
     until: Instant,
-    /// WAIT and PING need a piece too, since the reply to its transaction may be out already.
-    piece: Option<AwaitedPiece>,
+    /// WAIT and PING need a write set too, since the reply to its transaction may be out already.
+    write_set: Option<AwaitedWriteSet>,
     /// It is of WAITAOF, and `index` is no entry yet that all replicas sync.
     lacks_sync: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum AwaitedPiece {
+enum AwaitedWriteSet {
     Missing,
     /// It is in the batch.
     Taken,
@@ -59,7 +59,7 @@ impl WaitingQuery {
             Question::Changes { after, is_urgent, .. } => Some((after, is_urgent)),
             _ => None,
         };
-        (self.from, self.query.engine, self.query.life) == (from, query.engine, query.life)
+        (self.from, self.query.engine, self.query.boot) == (from, query.engine, query.boot)
             && rank(&self.query.question).is_some_and(|own| Some(own) < rank(&query.question))
     }
 }
@@ -90,7 +90,7 @@ impl Queries {
     /// Whether one more query may wait. Each kind counts apart, so that clients in WAIT cannot keep
     /// a starting node from its users. The queries that engines repeat by themselves also count for
     /// each engine apart. Otherwise some engines could keep another one out for ever.
-    fn has_room_for(&self, from: NodeId, query: &Query<'_>, most: usize) -> bool {
+    fn has_headroom_for(&self, from: NodeId, query: &Query<'_>, max: usize) -> bool {
         let is_repeated =
             matches!(query.question, Question::Changes { .. } | Question::Users { .. });
         let is_alike = |other: &&WaitingQuery| {
@@ -99,14 +99,15 @@ impl Queries {
             let counts_together = !is_repeated || is_same_engine;
             is_same_kind && counts_together
         };
-        self.waiting.len() < most || self.waiting.iter().filter(is_alike).count() < most
+        self.waiting.len() < max || self.waiting.iter().filter(is_alike).count() < max
     }
 
     /// Lets the queries of WAITAOF wait for an entry that replicas sync, whatever their settings
     /// are. That sync covers all earlier entries.
     #[inline]
     pub(in crate::replica) fn sync_log(&mut self, base: &mut Base, context: &mut Context<'_>) {
-        for waiting in self.waiting.iter_mut().filter(|it| it.lacks_sync && it.piece.is_none()) {
+        for waiting in self.waiting.iter_mut().filter(|it| it.lacks_sync && it.write_set.is_none())
+        {
             if !base.accepts() || !base.batch.is_empty() {
                 return;
             }
@@ -133,9 +134,10 @@ impl Queries {
 
         let leads = base.raft.leads() && !base.is_corrupt() && !base.store.is_sealed();
         self.waiting.retain_mut(|waiting| {
-            let is_taken = |piece| piece == AwaitedPiece::Taken || participant.locks().is_none();
-            if waiting.piece.is_some_and(is_taken) && !base.is_proposing() {
-                waiting.piece = None;
+            let is_taken =
+                |write_set| write_set == AwaitedWriteSet::Taken || participant.locks().is_none();
+            if waiting.write_set.is_some_and(is_taken) && !base.is_proposing() {
+                waiting.write_set = None;
                 waiting.index = base.raft.log.last();
             }
             let is_unsynced = waiting.lacks_sync || base.raft.durable() < waiting.index;
@@ -147,10 +149,10 @@ impl Queries {
             }
             let over = waiting.until <= context.now.mono;
             let confirmed = leads && waiting.round <= base.raft.confirmed_round();
-            let answered = confirmed
-                && waiting.piece.is_none()
+            let replied = confirmed
+                && waiting.write_set.is_none()
                 && serve_query(base, waiting, over, is_within_entry, context);
-            leads && !over && !answered
+            leads && !over && !replied
         });
     }
 
@@ -159,10 +161,10 @@ impl Queries {
         self.waiting.iter().map(|waiting| waiting.until).min()
     }
 
-    /// The piece of a transaction has joined the batch.
+    /// The write set of a transaction has joined the batch.
     pub(in crate::replica) fn note_unlock(&mut self) {
         for waiting in &mut self.waiting {
-            waiting.piece = waiting.piece.and(Some(AwaitedPiece::Taken));
+            waiting.write_set = waiting.write_set.and(Some(AwaitedWriteSet::Taken));
         }
     }
 }
@@ -180,20 +182,20 @@ impl Replica {
         }
         // Within an entry, the users would have a wrong place in the log.
         let is_within = self.is_within_entry();
-        if self.answers_as_follower(&question) && !self.base.is_corrupt() && !is_within {
+        if self.replies_as_follower(&question) && !self.base.is_corrupt() && !is_within {
             return list_users(&self.base, from, query, context);
         }
         if let Question::Changes { .. } = question {
             self.queries.waiting.retain(|waiting| !waiting.is_behind(from, query));
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
-        let full =
-            waits && !self.queries.has_room_for(from, query, context.config.limits.waiting_reads);
+        let full = waits
+            && !self.queries.has_headroom_for(from, query, context.config.limits.waiting_reads);
         if !self.base.serves() || full {
             let term = self.base.raft.term();
             let leader = self.base.raft.leader();
             let finding = Finding::NotLeader { question, term, leader };
-            return context.answer_query(from, &query.reply(finding));
+            return context.reply_to_query(from, &query.reply(finding));
         }
         let (question, hold) = match question {
             Question::Elements { .. } => {
@@ -201,18 +203,18 @@ impl Replica {
             }
             Question::Received { series, sent } => {
                 let finding = self.blocked.received(&self.base, from, query, series, sent);
-                return context.answer_query(from, &query.reply(finding));
+                return context.reply_to_query(from, &query.reply(finding));
             }
             Question::Replicas { ticket, wanted, hold } => {
-                (Question::Replicas { ticket, wanted, hold }, hold.min(MOST_HOLD))
+                (Question::Replicas { ticket, wanted, hold }, hold.min(MAX_HOLD))
             }
             Question::LastChange { asked } => {
                 let max_staleness = context.config.timing.max_staleness;
                 self.base.raft.note_readers(from, context.now.mono, max_staleness);
-                (Question::LastChange { asked }, MOST_HOLD)
+                (Question::LastChange { asked }, MAX_HOLD)
             }
-            Question::Kept { term, index } => (Question::Kept { term, index }, MOST_HOLD),
-            Question::Users { known } => (Question::Users { known }, MOST_HOLD),
+            Question::Kept { term, index } => (Question::Kept { term, index }, MAX_HOLD),
+            Question::Users { known } => (Question::Users { known }, MAX_HOLD),
             // Only eventual replicas have dots.
             Question::Holds(_) => return,
             Question::Backup(_) | Question::Transaction(_) => unreachable!("others answer it"),
@@ -241,19 +243,19 @@ impl Replica {
         let index = self.base.raft.log.last();
         let until = context.now.mono.plus(hold);
         let may_be_in_batch = self.base.batch.synced && self.base.store.has_locks();
-        let may_lack_piece = self.participant.locks().is_some() || may_be_in_batch;
-        let needs_piece = matches!(
+        let may_lack_write_set = self.participant.locks().is_some() || may_be_in_batch;
+        let needs_write_set = matches!(
             query.question,
             Question::Replicas { .. } | Question::Changes { is_urgent: true, .. }
         );
-        let piece = (may_lack_piece && needs_piece).then_some(AwaitedPiece::Missing);
+        let write_set = (may_lack_write_set && needs_write_set).then_some(AwaitedWriteSet::Missing);
         let lacks_sync = query.question.needs_sync() && !context.all_sync();
-        let waiting = WaitingQuery { from, query, index, round, until, piece, lacks_sync };
+        let waiting = WaitingQuery { from, query, index, round, until, write_set, lacks_sync };
         self.queries.waiting.push(waiting);
     }
 
     /// Whether this replica may answer a question without leading.
-    pub(crate) fn answers_as_follower(&self, question: &Question<'_>) -> bool {
+    pub(crate) fn replies_as_follower(&self, question: &Question<'_>) -> bool {
         !question.needs_leader() && !self.sparing.is_behind()
     }
 }
@@ -319,7 +321,7 @@ fn serve_query(
             unreachable!("others answer it")
         }
     };
-    context.answer_query(waiting.from, &waiting.query.reply(finding));
+    context.reply_to_query(waiting.from, &waiting.query.reply(finding));
     true
 }
 
@@ -345,5 +347,5 @@ fn list_users(base: &Base, to: NodeId, query: &Query<'_>, context: &mut Context<
     let term = Some(base.applied_term());
     let list = UserList { as_of: base.applied, term, digest, confirmed: true, users };
     let finding = Finding::Users(list);
-    context.answer_query(to, &query.reply(finding));
+    context.reply_to_query(to, &query.reply(finding));
 }

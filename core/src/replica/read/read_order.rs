@@ -16,7 +16,7 @@ use crate::context::{Caller, Origin, writes};
 use crate::ids::{ClientId, EngineId};
 use crate::session::ENGINE;
 
-/// The answer to a read that cannot be repeated, because a later one has an older state.
+/// The reply to a read that cannot be repeated, because a later one has an older state.
 pub(in crate::replica) const PASSED: &str =
     "TRYAGAIN The leader was lost before it answered, and a later read went ahead: read it again";
 

@@ -21,7 +21,6 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Scope, Spec};
 use crate::context::{Context, Origin, Request};
@@ -34,6 +33,7 @@ use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read::changes::anyone_tells;
 use crate::replica::read::read_order::{LatestReads, PASSED};
 use crate::replica::write::step_down;
+use crate::reply_budget::ReplyBudget;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::session::Holding;
 use crate::time::WallTime;
@@ -110,16 +110,16 @@ enum State {
     Waits,
     /// It runs outside of turns, under this number.
     Runs(u64),
-    /// This is its answer, with its hits and misses.
+    /// This is its reply, with its hits and misses.
     Found(Vec<u8>, command::Found),
-    /// The same, as [`Context::answer_long`] takes it.
+    /// The same, as [`Context::reply_to_long`] takes it.
     Ran(Vec<u8>, command::Found),
 }
 
 /// The result of a read in the store.
 pub(in crate::replica) enum Found {
-    /// This answer, with its hits and misses.
-    Answer(Vec<u8>, command::Found),
+    /// This reply, with its hits and misses.
+    ForwardReply(Vec<u8>, command::Found),
     /// Nothing, until the applied stamp has reached the deadline of an overdue key, or a script,
     /// lock or loan has ended.
     MustWait,
@@ -191,10 +191,10 @@ pub(crate) struct Reads {
     may_look: bool,
     /// Those that still need this replica to lead. Later reads of their clients wait for them.
     unfinished: LatestReads,
-    /// Bytes in the answers of waiting reads.
+    /// Bytes in the replies of waiting reads.
     pub(in crate::replica) found_bytes: usize,
     /// The expected size of the next reads.
-    pub(super) finds: AnswerBudget,
+    pub(super) finds: ReplyBudget,
     /// The round that this turn's reads share; 0 if none was begun.
     turn_round: u64,
     /// Counts the reads and queries that have needed a round, and names the round of the last.
@@ -204,7 +204,7 @@ pub(crate) struct Reads {
 
 impl Default for Reads {
     fn default() -> Self {
-        let finds = AnswerBudget::new(FIRST_FIND, 1);
+        let finds = ReplyBudget::new(FIRST_FIND, 1);
         let unfinished = LatestReads::default();
         Self {
             waiting: Vec::new(),
@@ -228,7 +228,7 @@ impl Reads {
         self.waiting.is_empty()
     }
 
-    /// Whether the answer to one more read is likely to fit into a budget, in bytes. Reads that
+    /// Whether the reply to one more read is likely to fit into a budget, in bytes. Reads that
     /// run outside of turns do not count: they may take seconds, and must not keep others out.
     pub(in crate::replica) fn fits(&self, budget: usize) -> bool {
         let fits_beside = |open| self.finds.fits(open, self.found_bytes, budget);
@@ -244,7 +244,7 @@ impl Reads {
         Holding { commands, replies: self.found_bytes, ..Holding::default() }
     }
 
-    /// Keeps the answer of a read that has to wait.
+    /// Keeps the reply of a read that has to wait.
     fn keep(
         &mut self,
         mut bytes: Vec<u8>,
@@ -253,11 +253,11 @@ impl Reads {
     ) -> State {
         bytes.shrink_to(FIRST_FIND + bytes.len());
         self.found_bytes += bytes.len();
-        context.sessions.room.take(bytes.len());
+        context.sessions.headroom.take(bytes.len());
         State::Found(bytes, found)
     }
 
-    /// Makes an error the answer of the reads that wait for a position after `reachable`.
+    /// Makes an error the reply of the reads that wait for a position after `reachable`.
     pub(in crate::replica) fn fail_beyond(
         &mut self,
         reachable: Position,
@@ -316,7 +316,7 @@ impl Reads {
         indexes.filter(|index| **index == before).for_each(|index| *index = after);
     }
 
-    /// A read that ran outside of turns has its answer.
+    /// A read that ran outside of turns has its reply.
     pub(in crate::replica) fn on_done(
         &mut self,
         number: u64,
@@ -327,7 +327,7 @@ impl Reads {
         let read = self.waiting.iter_mut().find(|read| read.runs_as(number));
         let Some(read) = read else { return };
         self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
-        context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
+        context.sessions.headroom.take(result.reply.as_ref().map_or(0, Vec::len));
         read.state = result.reply.map_or(State::Waits, |reply| State::Ran(reply, result.found));
         self.may_look = true;
     }
@@ -337,25 +337,25 @@ impl Reads {
         self.waiting.iter().find(|read| read.runs_as(number))
     }
 
-    /// The script of a read has ended: with an answer, or at a key that is overdue.
+    /// The script of a read has ended: with a reply, or at a key that is overdue.
     pub(in crate::replica) fn end_script(
         &mut self,
         number: u64,
-        answer: Option<Vec<u8>>,
+        reply: Option<Vec<u8>>,
         found: command::Found,
     ) {
-        let state = answer.map_or(State::Waits, |answer| State::Found(answer, found));
+        let state = reply.map_or(State::Waits, |reply| State::Found(reply, found));
         self.end_run(number, state);
     }
 
-    /// The same with an answer that [`Origin::prepare`] has made.
+    /// The same with a reply that [`Origin::prepare`] has made.
     pub(in crate::replica) fn end_script_with_long(
         &mut self,
         number: u64,
-        answer: Vec<u8>,
+        reply: Vec<u8>,
         found: command::Found,
     ) {
-        self.end_run(number, State::Ran(answer, found));
+        self.end_run(number, State::Ran(reply, found));
     }
 
     fn end_run(&mut self, number: u64, state: State) {
@@ -373,11 +373,11 @@ impl Reads {
     }
 
     /// Takes out the reads that only a leader can finish, and the later ones of their clients. The
-    /// others have seen the store under a confirmed leadership, so their answers stay true.
+    /// others have seen the store under a confirmed leadership, so their replies stay true.
     fn take_unfinished(&mut self, corrupt: bool) -> Vec<WaitingRead> {
         self.unfinished.clear();
         let mut unfinished = LatestReads::default();
-        // No answer from wrong keys may leave.
+        // No reply from wrong keys may leave.
         let open = |read: &mut WaitingRead| corrupt || read.is_unfinished(&mut unfinished);
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
         self.found_bytes -= taken.iter().map(WaitingRead::found_bytes).sum::<usize>();
@@ -446,10 +446,10 @@ impl Replica {
         let is_next =
             self.reads.is_empty() || !self.reads.unfinished.has_any(request.origin, request.spec);
         let is_next = is_next && self.base.followed_by(request) == Index(0);
-        // Even without a lease, the read looks at the store now. Only its answer has to wait.
+        // Even without a lease, the read looks at the store now. Only its reply has to wait.
         match has_needed_writes.then(|| self.look(request, None, context)) {
-            Some(Found::Answer(bytes, lookups)) if has_lease && is_next => {
-                context.answer_read(self.base.id, request.origin, &bytes, lookups);
+            Some(Found::ForwardReply(bytes, lookups)) if has_lease && is_next => {
+                context.reply_to_read(self.base.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
             }
             found => self.keep_read(request, needed, found, has_lease, context),
@@ -466,7 +466,7 @@ impl Replica {
             follows: self.base.followed_by(request),
         };
         let command = WaitingRead::new(request, arrival, State::Waits, 0);
-        context.sessions.room.take(command.memory());
+        context.sessions.headroom.take(command.memory());
         self.channels.accept(command);
     }
 
@@ -482,7 +482,7 @@ impl Replica {
     ) {
         let state = match found {
             None => State::Waits,
-            Some(Found::Answer(bytes, lookups)) => self.reads.keep(bytes, lookups, context),
+            Some(Found::ForwardReply(bytes, lookups)) => self.reads.keep(bytes, lookups, context),
             Some(Found::Long(command)) => {
                 State::Runs(self.run_apart(command, request.origin, context))
             }
@@ -504,7 +504,7 @@ impl Replica {
         let arrived = self.base.clock(context);
         let follows = self.base.followed_by(request);
         let arrival = Arrival { position, arrived, next_entry: self.base.batch_index(), follows };
-        context.sessions.room.take(request.args.encoded_len());
+        context.sessions.headroom.take(request.args.encoded_len());
         let read = WaitingRead::new(request, arrival, state, round);
         if read.needs_leader() {
             self.reads.unfinished.add(read.origin, read.spec);
@@ -579,7 +579,7 @@ impl Replica {
                 *read;
             let request = Request { origin, spec, keyspace, proto, args, forwarded, manner };
             read.state = match self.look(&request, Some(arrived), context) {
-                Found::Answer(bytes, lookups) => self.reads.keep(bytes, lookups, context),
+                Found::ForwardReply(bytes, lookups) => self.reads.keep(bytes, lookups, context),
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
                 Found::Script => State::Runs(self.run_script_later(context)),
                 Found::MustWait => State::Waits,
@@ -614,7 +614,7 @@ impl Replica {
                 read.follows = Index(0);
             }
             let is_final = !read.is_unfinished(&mut self.reads.unfinished);
-            // The answer of a copy counts only if the outbox hands the read over.
+            // The reply of a copy counts only if the outbox hands the read over.
             if let Some(name) = read.in_outbox.take_if(|_| is_final)
                 && !outbox.hand_over(self.base.id, name, context)
             {
@@ -624,12 +624,12 @@ impl Replica {
             match &mut read.state {
                 State::Found(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
-                    context.answer_read(self.base.id, read.origin, found, *lookups);
+                    context.reply_to_read(self.base.id, read.origin, found, *lookups);
                 }
                 State::Ran(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
                     context.count_lookups(read.origin, (lookups.hits, lookups.misses));
-                    context.answer_long(read.origin, core::mem::take(found));
+                    context.reply_to_long(read.origin, core::mem::take(found));
                 }
                 State::Waits if is_last && read.position <= Position::after(self.base.applied) => {
                     read.position = self.propose_for_waiting_read(context);
@@ -698,7 +698,7 @@ impl Replica {
                     // A repeated read must not see a newer state than its place allows.
                     if overtaken || sent.has_later(origin, spec) {
                         let text = if overtaken { OVERTAKEN } else { PASSED };
-                        context.answer(self.base.id, origin, proto, |reply| reply.error(text));
+                        context.reply_to(self.base.id, origin, proto, |reply| reply.error(text));
                         continue;
                     }
                     let forwarded = None;

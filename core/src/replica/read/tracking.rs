@@ -12,9 +12,9 @@ use crate::replica::read::changes::{index_of, version_of};
 use crate::store::{CLOSED, ChangeKind, Changes, Version};
 use crate::time::{Instant, Span};
 
-/// How long a question waits for a change. The answer then shows that there was none.
+/// How long a question waits for a change. The reply then shows that there was none.
 pub(crate) const CHANGES_HOLD: Span = Span::millis(250);
-/// The bytes of the keys in one answer. Beyond them, it says that any key may have changed.
+/// The bytes of the keys in one reply. Beyond them, it says that any key may have changed.
 const KEYS_BYTES: usize = 1 << 20;
 
 /// The nodes that want to know the versions of their writes (NOLOOP), each until some time.
@@ -28,7 +28,7 @@ impl Authors {
         self.0.push((node, now.plus(Span(4 * CHANGES_HOLD.0))));
     }
 
-    /// Tells the node of a client the version of its write, before the answer and the change.
+    /// Tells the node of a client the version of its write, before the reply and the change.
     #[inline(always)]
     pub(in crate::replica) fn name_author(
         &mut self,
@@ -55,18 +55,18 @@ impl Authors {
         let term = base.raft.term();
         let version = version.0;
         let written = |ticket| Finding::Written { ticket, term, version };
-        let (node, life, engine, finding) = match origin {
+        let (node, boot, engine, finding) = match origin {
             Origin::None => return,
-            Origin::Client(ticket) => (context.config.node, context.life, own, written(ticket)),
+            Origin::Client(ticket) => (context.config.node, context.boot, own, written(ticket)),
             Origin::Engine(from, ticket) => {
-                (context.config.node, context.life, from, written(ticket))
+                (context.config.node, context.boot, from, written(ticket))
             }
-            Origin::Peer { node, life, attempt, id } => {
-                (node, life, own, Finding::Forwarded { attempt, id, term, version })
+            Origin::Peer { node, boot, attempt, id } => {
+                (node, boot, own, Finding::Forwarded { attempt, id, term, version })
             }
         };
         if self.0.iter().any(|(known, _)| *known == node) {
-            context.answer_query(node, &QueryReply { partition: base.id, engine, life, finding });
+            context.reply_to_query(node, &QueryReply { partition: base.id, engine, boot, finding });
         }
     }
 }
@@ -123,6 +123,6 @@ pub(super) fn list_changes(
     let is_flush = keys == Err(Unlisted::Flushed);
     base.store.mark_changes();
     let changed = ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
-    context.answer_query(from, &query.reply(Finding::Changes(changed)));
+    context.reply_to_query(from, &query.reply(Finding::Changes(changed)));
     true
 }

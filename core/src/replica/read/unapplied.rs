@@ -16,7 +16,7 @@ use crate::replica::read::touched::Touched;
 use crate::resp::{Args, ArgsBuffer};
 
 /// A read looks at no more bytes of entries. Beyond that, any key may be written.
-const MOST_BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Unapplied {
@@ -27,7 +27,7 @@ pub(crate) struct Unapplied {
 }
 
 impl Unapplied {
-    /// Whether an entry after `applied` may change the answer to a read.
+    /// Whether an entry after `applied` may change the reply to a read.
     pub(crate) fn concerns(
         &mut self,
         spec: &Spec,
@@ -51,7 +51,7 @@ impl Unapplied {
         assert!(log.before() <= applied, "a log keeps the entries that are not applied");
         let is_intact = log.term(self.noted) == Some(self.noted_term);
         let after = if is_intact { self.noted.max(applied) } else { applied };
-        if log.bytes_after(after) > MOST_BYTES {
+        if log.bytes_after(after) > MAX_BYTES {
             self.touched.note_all(log.last());
         } else {
             for index in (after.next().0..=log.last().0).map(Index) {

@@ -19,6 +19,7 @@ use crate::command::Interpreter;
 use crate::config::EngineConfig;
 use crate::entry::{self, Kind};
 use crate::event::Event;
+use crate::headroom::SPARE_PART;
 use crate::ids::{Epoch, Index, PartitionId, Term};
 use crate::message::EntryId;
 use crate::quorum::{Config, Configs};
@@ -28,7 +29,6 @@ use crate::replica::read::changes;
 use crate::replica::snapshot::format::Snapshot;
 use crate::replica::{Replica, verify};
 use crate::ring::Ring;
-use crate::room::SPARE_PART;
 use crate::store::{Pass, Store};
 use crate::time::{Now, Stamp};
 use crate::wal::{Entries, LoggedEntry, RecoveredPartition};
@@ -234,7 +234,7 @@ impl Restore {
         while reading.log.bytes() > self.log_bytes {
             if reading.log.before() == self.snapshot {
                 changes::remember_after(self.snapshot, self.changes_bytes, &mut state.store);
-                state.store.limit_changes(self.spare_bytes.max(changes::LEAST_BYTES));
+                state.store.limit_changes(self.spare_bytes.max(changes::MIN_BYTES));
             }
             if !replay::advance(state, interpreter, &mut reading.log, committed, config) {
                 break;

@@ -8,7 +8,7 @@ use crate::config::EngineConfig;
 use crate::ids::{Index, Term};
 use crate::quorum::Config;
 use crate::raft::Log;
-use crate::replica::forwarding::Answers;
+use crate::replica::forwarding::Replies;
 use crate::replica::read::changes::version_of;
 use crate::replica::recover::replay;
 use crate::replica::snapshot::format::Snapshot;
@@ -82,6 +82,6 @@ pub(crate) fn begin_snapshot(
     put_u64(&mut header, stamp.0);
     put_u128(&mut header, store.digest());
     config.put(&mut header);
-    Answers::default().put(&mut header);
+    Replies::default().put(&mut header);
     header
 }

@@ -12,13 +12,13 @@ use crate::entry::{self, Entry, Kind, Operation};
 use crate::ids::Index;
 use crate::raft::Log;
 use crate::replica::apply::prefetch;
-use crate::replica::forwarding::{LARGE_ANSWER, Verdict};
+use crate::replica::forwarding::{LARGE_REPLY, Verdict};
 use crate::replica::read::changes::version_of;
 use crate::replica::snapshot::format::Snapshot;
 use crate::replica::verify_batch;
 use crate::resp::{ArgsBuffer, Bounded};
 
-/// Bytes of answers to forwarded writes that a partition may always keep.
+/// Bytes of replies to forwarded writes that a partition may always keep.
 const KEPT_BYTES: usize = 2 << 20;
 
 const READABLE: &str = "entries are read before they enter the log";
@@ -61,22 +61,22 @@ fn apply_batch(
     batch: &[u8],
     config: &EngineConfig,
 ) {
-    let Snapshot { store, answers, stamp, .. } = state;
+    let Snapshot { store, replies, stamp, .. } = state;
     let mut reader = Reader::new(batch);
     let mut buffer = ArgsBuffer::default();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     for place in 0..u32::MAX {
         prefetch(place, &batch[batch.len() - reader.len()..], store);
         let operation = entry::take_operation(&mut reader).expect(READABLE);
         let Some(Operation { forwarded, bytes }) = operation else { break };
         // The log may hold a forwarded write several times, and only one of them counts.
-        if forwarded.is_some_and(|it| answers.judge(it.node, it.sequence) != Verdict::Fresh) {
+        if forwarded.is_some_and(|it| replies.judge(it.node, it.sequence) != Verdict::Fresh) {
             continue;
         }
-        answer.clear();
-        let most = config.limits.result_bytes;
+        response.clear();
+        let max = config.limits.result_bytes;
         let reply = &mut forwarded
-            .map_or(Bounded::nowhere(), |it| Bounded::new(&mut answer, it.proto, most));
+            .map_or(Bounded::nowhere(), |it| Bounded::new(&mut response, it.proto, max));
         let now = stamp.wall();
         let version = version_of(index, place);
         let visited = &Cell::new(0);
@@ -98,10 +98,10 @@ fn apply_batch(
             assert!(effects.is_some(), "there is no limit of steps");
         }
         if let Some(forwarded) = forwarded {
-            // Its node may still send the write again, and then needs this answer.
-            answers.record(forwarded.node, forwarded.sequence, &answer, applying.version);
-            if answer.len() > LARGE_ANSWER {
-                answers.shed((config.limits.result_bytes / 8).max(KEPT_BYTES));
+            // Its node may still send the write again, and then needs this reply.
+            replies.record(forwarded.node, forwarded.sequence, &response, applying.version);
+            if response.len() > LARGE_REPLY {
+                replies.shed((config.limits.result_bytes / 8).max(KEPT_BYTES));
             }
         }
     }

@@ -28,12 +28,12 @@ impl Replica {
             return Ok(());
         }
         let settled @ (applied, _) = self.settled();
-        let Self { base: Base { id, raft, store, .. }, answers, .. } = self;
+        let Self { base: Base { id, raft, store, .. }, replies, .. } = self;
         let Some(term) = raft.log.term(applied) else { return Ok(()) };
         if applied > Index(0) {
             store.abort_snapshot();
             let mut contents =
-                Contents { partition: *id, store, answers, settled: Some(settled), keeps_lineage };
+                Contents { partition: *id, store, replies, settled: Some(settled), keeps_lineage };
             let mut chunks = Chunks::begin(Owner::Replica, &mut contents, raft);
             new.snapshot(*id, applied, term, |out| chunks.next(contents.store, config, out))?;
         }

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use crate::ids::NodeId;
 
 /// A period with fewer forwarded commands is not worth a move.
-const LEAST_COMMANDS: u64 = 50;
+const MIN_COMMANDS: u64 = 50;
 /// The periods in a row that one node must dominate.
 const PERIODS: u32 = 3;
 
@@ -29,10 +29,9 @@ impl Demand {
     /// of them for long enough. The gap to one half keeps a leader from moving back and forth.
     pub(crate) fn end_period(&mut self, commands: u64) -> Option<NodeId> {
         let all = commands - core::mem::replace(&mut self.before, commands);
-        let least = (all - all / 4).max(LEAST_COMMANDS);
+        let min = (all - all / 4).max(MIN_COMMANDS);
         let streak = self.streak.take();
-        let (node, _) =
-            core::mem::take(&mut self.forwarded).into_iter().find(|it| it.1 >= least)?;
+        let (node, _) = core::mem::take(&mut self.forwarded).into_iter().find(|it| it.1 >= min)?;
         let periods = 1 + streak.filter(|it| it.0 == node).map_or(0, |it| it.1);
         self.streak = Some((node, periods % PERIODS));
         (periods == PERIODS).then_some(node)

@@ -87,13 +87,13 @@ impl Replica {
 
     /// Whether this replica can be deleted: it does not lead, and has no work left.
     pub(crate) fn is_idle(&self, context: &Context<'_>) -> bool {
-        let answered =
+        let replied =
             self.reads.is_empty() && self.channels.len() == 0 && self.base.batch.is_empty();
         let applied = self.base.applied == self.base.raft.commit();
         // A backup may still read its keys.
         let is_read = self.base.store.has_shadows();
         !self.base.raft.leads()
-            && answered
+            && replied
             && applied
             && !is_read
             && context.wal.is_idle(self.base.id)

@@ -6,7 +6,7 @@ use crate::ids::{Index, NodeId};
 use crate::replica::Replica;
 use crate::replica::base::Base;
 use crate::replica::feed::Leader;
-use crate::replica::snapshot::{Contents, has_room_on_disk};
+use crate::replica::snapshot::{Contents, has_headroom_on_disk};
 use crate::wal::Block;
 
 impl Replica {
@@ -31,7 +31,7 @@ impl Replica {
         let is_intact = self.feeds.on_read(node, block, &mut self.base.raft, context);
         // The next start would need the bad file, unless a snapshot replaces it.
         let data = self.base.store.live_memory() as u64;
-        if !is_intact && has_room_on_disk(self.base.id, data, context) {
+        if !is_intact && has_headroom_on_disk(self.base.id, data, context) {
             self.snapshot.want_again();
         }
     }
@@ -45,13 +45,13 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     let settled =
         (!is_within_entry && !replica.scrub.has_dropped_keys()).then(|| replica.settled());
     // After a loss, the next start needs the entries behind the damage until a snapshot has them.
-    let least = replica.loss.map(|loss| loss.last);
+    let min = replica.loss.map(|loss| loss.last);
     let is_corrupt = replica.base.is_corrupt();
-    let Replica { base, answers, snapshot, feeds, memory, .. } = replica;
+    let Replica { base, replies, snapshot, feeds, memory, .. } = replica;
     let Base { id, raft, store, .. } = base;
     snapshot.review_taking(raft, context);
     let keeps_lineage = context.wal.keeps_lineage(context.ring.level());
-    let contents = Contents { partition: *id, store, answers, settled, keeps_lineage };
+    let contents = Contents { partition: *id, store, replies, settled, keeps_lineage };
     let replicas = memory.portion.replicas;
     let mut leader = Leader { raft, contents, replicas, wants_snapshot: false };
     feeds.advance(&mut leader, context);
@@ -61,7 +61,7 @@ fn advance(replica: &mut Replica, context: &mut Context<'_>) {
     }
     // Wrong keys must not replace the snapshot and the log on disk.
     if !is_corrupt {
-        snapshot.begin_saving(least.unwrap_or(Index(0)), &mut contents, raft, context);
+        snapshot.begin_saving(min.unwrap_or(Index(0)), &mut contents, raft, context);
     }
     snapshot.save(&mut contents, context);
 }

@@ -6,7 +6,7 @@ use crate::bytes::{put_u64, put_u128};
 use crate::config::EngineConfig;
 use crate::ids::{Index, PartitionId};
 use crate::raft::Raft;
-use crate::replica::forwarding::Answers;
+use crate::replica::forwarding::Replies;
 use crate::replica::read::changes::version_of;
 use crate::store::{Owner, Store};
 use crate::time::Stamp;
@@ -15,7 +15,7 @@ use crate::time::Stamp;
 pub(in crate::replica) struct Contents<'a> {
     pub(in crate::replica) partition: PartitionId,
     pub(in crate::replica) store: &'a mut Store,
-    pub(in crate::replica) answers: &'a Answers,
+    pub(in crate::replica) replies: &'a Replies,
     /// The last entry that they contain, and its stamp. `None` while no snapshot can begin, because
     /// it has whole entries and all keys.
     pub(in crate::replica) settled: Option<(Index, Stamp)>,
@@ -44,7 +44,7 @@ impl Chunks {
         put_u64(&mut header, stamp.0);
         put_u128(&mut header, contents.store.digest());
         raft.config_at(index).put(&mut header);
-        contents.answers.put(&mut header);
+        contents.replies.put(&mut header);
         if contents.keeps_lineage {
             raft.log.lineage().put(index, &mut header);
         }

@@ -5,7 +5,7 @@ use crate::bytes::{Malformed, Reader};
 use crate::config::EngineConfig;
 use crate::lineage::Lineage;
 use crate::quorum::Config;
-use crate::replica::forwarding::Answers;
+use crate::replica::forwarding::Replies;
 use crate::store::Store;
 use crate::time::Stamp;
 
@@ -13,7 +13,7 @@ use crate::time::Stamp;
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     pub(crate) store: Store,
-    pub(crate) answers: Answers,
+    pub(crate) replies: Replies,
     pub(crate) config: Config,
     pub(crate) stamp: Stamp,
     pub(crate) lineage: Lineage,
@@ -24,8 +24,8 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     pub(crate) fn empty(settings: &EngineConfig, config: Config) -> Self {
         let store = Store::of_engine(settings);
-        let answers = Answers::default();
-        Self { store, answers, config, stamp: Stamp(0), lineage: Lineage::default(), digest: 0 }
+        let replies = Replies::default();
+        Self { store, replies, config, stamp: Stamp(0), lineage: Lineage::default(), digest: 0 }
     }
 
     /// Whether the keys match their digest. Faulty memory may have changed them on the way.
@@ -41,7 +41,7 @@ impl Snapshot {
         self.stamp = Stamp(reader.u64()?);
         self.digest = reader.u128()?;
         self.config = Config::take(&mut reader)?;
-        self.answers = Answers::take(&mut reader)?;
+        self.replies = Replies::take(&mut reader)?;
         self.lineage = Lineage::take(&mut reader)?;
         Ok(())
     }

@@ -18,6 +18,7 @@ use crate::bytes::Malformed;
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::event::Event;
+use crate::headroom::{Occupancy, Resource};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::{self, EntryId, InstallSnapshot, InstallSnapshotReply, Message};
 use crate::quorum::Config;
@@ -25,14 +26,13 @@ use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::replica::read::freshness::Freshness;
 use crate::replica::snapshot::format::Snapshot;
-use crate::room::{Occupancy, Resource};
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
 /// The periods of [`Silence`] after which a snapshot is given up: over a minute in all, or a few in
 /// a row while its sender is in reach. That leader has then given it up itself.
-const MOST_PERIODS: u32 = 48;
-const MOST_PERIODS_IN_REACH: u32 = 4;
+const MAX_PERIODS: u32 = 48;
+const MAX_PERIODS_IN_REACH: u32 = 4;
 
 /// A snapshot that this replica takes in.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub(super) struct Taking {
     /// The number of the next chunk, and the one that the sender has last been asked for.
     next: u32,
     asked: u32,
-    /// The answer to the last chunk is due, but the disk is busy.
+    /// The reply to the last chunk is due, but the disk is busy.
     owes: bool,
     pub(super) snapshot: Snapshot,
     /// All chunks are here, and on their way to the disk.
@@ -102,7 +102,7 @@ impl Replica {
             && self.base.applied < self.base.raft.commit()
             && !self.base.is_corrupt();
         let taking = self.snapshot.taking.as_mut().expect("it has admitted the chunk");
-        let lacks_memory = self.memory.portion.lacks_snapshot_room.then_some(Resource::Memory);
+        let lacks_memory = self.memory.portion.lacks_snapshot_headroom.then_some(Resource::Memory);
         taking.lacks = lacks_memory.or(taking.fills_disk(context).then_some(Resource::Disk));
         let would_lose_replies = chunk.done && owes_replies;
         if taking.lacks.is_some() || would_lose_replies {
@@ -154,7 +154,7 @@ impl Replica {
         self.base.raft.installing = false;
         let Taking { mut snapshot, force, index, index_term: term, .. } = taking;
         let right = snapshot.has_right_keys();
-        let Snapshot { store, answers, config, stamp, lineage, .. } = snapshot;
+        let Snapshot { store, replies, config, stamp, lineage, .. } = snapshot;
 
         let raft = &mut self.base.raft;
         let is_of_use = if force {
@@ -176,7 +176,7 @@ impl Replica {
         }
         self.snapshot.newest = index;
         self.replace_keys(store, index, force);
-        self.answers = answers;
+        self.replies = replies;
         self.base.applied = index;
         self.freshness = Freshness::default();
         self.applying.drop_parts();
@@ -323,7 +323,9 @@ impl Snapshots {
                 self.abort_taking(context);
                 return Ok(());
             }
-        } else if chunk.number <= taking.asked && !context.wal.snapshot_has_room(taking.partition) {
+        } else if chunk.number <= taking.asked
+            && !context.wal.snapshot_has_headroom(taking.partition)
+        {
             // The leader repeats itself, and must not take a slow disk for a refusal.
             taking.ask(taking.asked, context);
         }
@@ -373,14 +375,14 @@ impl Taking {
         let wal = &*context.wal;
         let config = context.config;
         let harmless = wal.snapshot_bytes_of(self.partition).max(config.limits.segment_bytes);
-        let is_full = |room: &Occupancy| {
-            let under_way = wal.bytes_under_way() + context.peers.rooms.under_way.elsewhere();
-            let snapshots = room.used.snapshots + under_way;
-            snapshots > room.usable_disk() || snapshots + room.used.log > room.disk
+        let is_full = |headroom: &Occupancy| {
+            let under_way = wal.bytes_under_way() + context.peers.headrooms.under_way.elsewhere();
+            let snapshots = headroom.used.snapshots + under_way;
+            snapshots > headroom.usable_disk() || snapshots + headroom.used.log > headroom.disk
         };
         !self.complete
             && self.bytes > harmless
-            && context.peers.rooms.of(config.node).is_some_and(is_full)
+            && context.peers.headrooms.of(config.node).is_some_and(is_full)
     }
 
     /// Adds the next chunk.
@@ -423,7 +425,7 @@ impl Taking {
             return;
         }
         // The reply moves the leader's window, so holding it back slows the leader to this disk.
-        if self.complete || context.wal.snapshot_has_room(self.partition) {
+        if self.complete || context.wal.snapshot_has_headroom(self.partition) {
             self.owes = false;
             self.asked = self.next;
             self.ask(self.next, context);
@@ -438,9 +440,9 @@ impl Taking {
     }
 
     /// Keeps a chunk that has overtaken others, up to a limit in bytes.
-    fn keep(&mut self, chunk: &InstallSnapshot<'_>, most: usize) {
+    fn keep(&mut self, chunk: &InstallSnapshot<'_>, max: usize) {
         let kept: usize = self.ahead.values().map(|early| early.bytes.len()).sum();
-        if kept < most {
+        if kept < max {
             let early = EarlyChunk { bytes: chunk.bytes.to_vec(), is_last: chunk.done };
             self.ahead.insert(chunk.number, early);
         }
@@ -471,7 +473,7 @@ impl Silence {
             self.since = context.now.mono;
             self.periods += 1;
         }
-        self.periods >= MOST_PERIODS || self.periods_in_reach >= MOST_PERIODS_IN_REACH
+        self.periods >= MAX_PERIODS || self.periods_in_reach >= MAX_PERIODS_IN_REACH
     }
 }
 

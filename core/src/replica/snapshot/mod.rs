@@ -12,7 +12,7 @@
 mod advance;
 pub(super) mod backup;
 mod chunks;
-mod disk_room;
+mod disk_headroom;
 pub(super) mod format;
 mod install;
 mod save;
@@ -20,13 +20,13 @@ mod save;
 use alloc::boxed::Box;
 
 use crate::context::Context;
+use crate::headroom::Resource;
 use crate::ids::Index;
-use crate::room::Resource;
 use crate::store::Store;
 use crate::time::Instant;
 
 pub(super) use chunks::{Chunks, Contents};
-pub(crate) use disk_room::has_room_on_disk;
+pub(crate) use disk_headroom::has_headroom_on_disk;
 
 use install::Taking;
 use save::Saving;
@@ -105,8 +105,8 @@ impl Snapshots {
     #[inline]
     pub(crate) fn deadline(&self, context: &Context<'_>) -> Option<Instant> {
         let taking = self.taking.as_ref().filter(|taking| !taking.complete);
-        let has_room = self.saving.as_ref().is_some_and(|saving| !saving.waits);
-        let soonest = has_room.then_some(Instant(context.now.mono.0 + 1));
+        let has_headroom = self.saving.as_ref().is_some_and(|saving| !saving.waits);
+        let soonest = has_headroom.then_some(Instant(context.now.mono.0 + 1));
         Instant::earlier(taking.map(|taking| taking.silence.until(context.config)), soonest)
     }
 }

@@ -20,17 +20,17 @@ impl Snapshots {
         self.wanted && self.taking.is_none()
     }
 
-    /// Begins the wanted snapshot, if the keys contain an entry from `least` on.
+    /// Begins the wanted snapshot, if the keys contain an entry from `min` on.
     pub(in crate::replica) fn begin_saving(
         &mut self,
-        least: Index,
+        min: Index,
         contents: &mut Contents<'_>,
         raft: &Raft,
         context: &mut Context<'_>,
     ) {
         let first = if self.rewrites { self.newest.max(Index(1)) } else { self.newest.next() };
         let Some((index, _)) = contents.settled else { return };
-        let is_due = self.may_begin() && index >= first.max(least);
+        let is_due = self.may_begin() && index >= first.max(min);
         if !is_due || self.saving.is_some() {
             return;
         }
@@ -57,7 +57,7 @@ impl Snapshots {
         context: &mut Context<'_>,
     ) {
         let Some(saving) = &mut self.saving else { return };
-        saving.waits = !context.wal.snapshot_has_room(contents.partition);
+        saving.waits = !context.wal.snapshot_has_headroom(contents.partition);
         if !saving.waits && context.may_copy() {
             self.save_chunk(contents, context);
         }

@@ -1,13 +1,13 @@
 //! The side of a follower that is short of disk.
 
 use crate::context::Context;
+use crate::headroom::Occupancy;
 use crate::message::{self, AppendEntries, DiskShare, Message};
 use crate::raft::Raft;
 use crate::replica::base::Base;
 use crate::replica::feed::lag::Lag;
 use crate::replica::snapshot::Snapshots;
 use crate::replica::sparing::Sparing;
-use crate::room::Occupancy;
 
 /// This part of the disk is in no share. It takes votes, rings and the headers of records.
 const UNSHARED_PART: u64 = 32;
@@ -22,7 +22,7 @@ pub(in crate::replica) fn takes(
 ) -> bool {
     append.commit <= raft.log.last()
         || append.entries.is_empty()
-        || context.peers.rooms.disk_allowance.take(append.entries.len())
+        || context.peers.headrooms.disk_allowance.take(append.entries.len())
 }
 
 impl Sparing {
@@ -47,9 +47,9 @@ impl Sparing {
         if let Some(leader) = leader
             && self.may_tell(context)
         {
-            let room = context.peers.rooms.of(me).expect("it is out of disk by its report");
+            let headroom = context.peers.headrooms.of(me).expect("it is out of disk by its report");
             let data = store.live_memory() as u64;
-            let free = share_of(room, data, replicas);
+            let free = share_of(headroom, data, replicas);
             let share = DiskShare { partition: *id, commit: raft.commit(), data, free };
             message::send(&mut context.out.sends, leader.0, &Message::DiskShare(share));
         }
@@ -58,22 +58,24 @@ impl Sparing {
 
 /// The free disk for one of `replicas`, with this much `data`. Half of it is split evenly, and half
 /// by size. So all leaders together send no more than fits.
-fn share_of(room: &Occupancy, data: u64, replicas: u64) -> u64 {
-    let half = room.free_disk().saturating_sub(room.disk / UNSHARED_PART) / 2;
-    let by_size = u128::from(half) * u128::from(data) / u128::from(room.used.data.max(data).max(1));
+fn share_of(headroom: &Occupancy, data: u64, replicas: u64) -> u64 {
+    let half = headroom.free_disk().saturating_sub(headroom.disk / UNSHARED_PART) / 2;
+    let by_size =
+        u128::from(half) * u128::from(data) / u128::from(headroom.used.data.max(data).max(1));
     half / replicas + by_size as u64
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::room::{Policy, Usage};
+    use crate::headroom::{Policy, Usage};
 
     #[test]
     fn the_shares_of_all_replicas_fit_into_the_free_disk() {
         let used = Usage { data: 1_000, snapshots: 900, log: 1_000, ..Usage::default() };
-        let room = Occupancy { memory: u64::MAX, policy: Policy::NoEviction, disk: 3_200, used };
-        assert_eq!([0, 250, 750].map(|data| share_of(&room, data, 3)), [200, 350, 650]);
-        assert_eq!(share_of(&Occupancy { disk: 1, ..room }, 1_000, 1), 0);
+        let headroom =
+            Occupancy { memory: u64::MAX, policy: Policy::NoEviction, disk: 3_200, used };
+        assert_eq!([0, 250, 750].map(|data| share_of(&headroom, data, 3)), [200, 350, 650]);
+        assert_eq!(share_of(&Occupancy { disk: 1, ..headroom }, 1_000, 1), 0);
     }
 }

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::context::Context;
+use crate::headroom::{Occupancy, Resource};
 use crate::ids::{Index, NodeId};
 use crate::message::{self, DiskShare, Message};
 use crate::raft::{Disk, Progress, State};
@@ -11,7 +12,6 @@ use crate::replica::feed::{self, Feeds};
 use crate::replica::read::queries::Queries;
 use crate::replica::sparing::Sparing;
 use crate::replica::sparing::majority::{awaited_disk, is_sound};
-use crate::room::{Occupancy, Resource};
 use crate::time::{Instant, Span};
 
 /// A needed follower that lacks no more bytes of committed entries gets them even without a share.
@@ -20,7 +20,7 @@ const FEW_BYTES: u64 = 128 << 10;
 /// A share counts for this many [`resend_every`](crate::config::Timing).
 const SHARE_PERIODS: u64 = 4;
 /// Writes wait for this many of them while a follower with disk is fed, but at most for half of
-/// their patience. Most feeds are shorter.
+/// their request timeout. Most feeds are shorter.
 const FEED_PERIODS: u64 = 4;
 
 /// The last share of each follower.
@@ -37,9 +37,9 @@ struct HeardShare {
 impl Shares {
     /// The share of a follower, unless it is too old to count.
     fn of(&self, node: NodeId, context: &Context<'_>) -> Option<DiskShare> {
-        let most = Span(SHARE_PERIODS * context.config.timing.resend_every.0);
+        let max = Span(SHARE_PERIODS * context.config.timing.resend_every.0);
         let heard = self.0.iter().find(|heard| heard.from == node)?;
-        (context.now.mono.since(heard.at) < most).then_some(heard.share)
+        (context.now.mono.since(heard.at) < max).then_some(heard.share)
     }
 }
 
@@ -122,8 +122,8 @@ impl Sparing {
         }
         let since = *self.lacks_majority_since.get_or_insert(context.now.mono);
         let timing = &context.config.timing;
-        let most = Span((FEED_PERIODS * timing.resend_every.0).min(timing.patience.0 / 2));
-        !has_majority(&is_sound) || context.now.mono.since(since) >= most
+        let max = Span((FEED_PERIODS * timing.resend_every.0).min(timing.request_timeout.0 / 2));
+        !has_majority(&is_sound) || context.now.mono.since(since) >= max
     }
 
     /// Reports do not show that a node with disk is behind. So other nodes would accept growing
@@ -163,7 +163,7 @@ struct FullFollower<'a, 'c> {
     leader: &'a Base,
     feeds: &'a Feeds,
     progress: &'a Progress,
-    room: &'a Occupancy,
+    headroom: &'a Occupancy,
     share: Option<DiskShare>,
     /// Bytes of the leader's keys.
     data: u64,
@@ -182,7 +182,11 @@ impl<'a, 'c> FullFollower<'a, 'c> {
             leader,
             feeds,
             progress,
-            room: context.peers.rooms.of(progress.node).expect("it is out of disk by its report"),
+            headroom: context
+                .peers
+                .headrooms
+                .of(progress.node)
+                .expect("it is out of disk by its report"),
             share: shares.of(progress.node, context),
             data: leader.store.live_memory() as u64,
             context,
@@ -197,12 +201,12 @@ impl<'a, 'c> FullFollower<'a, 'c> {
         }
         let Some(share) = self.share else { return Supply::Nothing };
         if self.completes_move(share) {
-            return self.within(share.commit, self.room.free_disk() / 2);
+            return self.within(share.commit, self.headroom.free_disk() / 2);
         }
-        if self.regains_room(share) {
+        if self.regains_headroom(share) {
             // A nearly full disk has no share, but a copy of what a flush has left fits.
-            let least = FEW_BYTES.min(self.room.free_disk() / 2);
-            return self.within(share.commit, share.free.max(least));
+            let min = FEW_BYTES.min(self.headroom.free_disk() / 2);
+            return self.within(share.commit, share.free.max(min));
         }
         if is_awaited {
             return self.within(share.commit, share.free);
@@ -229,7 +233,7 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     /// Whether a copy is on its way, and the rest fits. The copy itself may have filled the node.
     fn finishes_copy(&self) -> bool {
         let copy = self.feeds.standing(self.progress.node).and_then(|it| it.copy);
-        copy.is_some_and(|(left, _)| left <= self.room.free_disk())
+        copy.is_some_and(|(left, _)| left <= self.headroom.free_disk())
     }
 
     /// Whether it lacks at most [`FEW_BYTES`] of committed entries.
@@ -248,15 +252,15 @@ impl<'a, 'c> FullFollower<'a, 'c> {
     fn completes_move(&self, share: DiskShare) -> bool {
         let gain = self.data.saturating_sub(share.data);
         !self.leader.raft.config().is_voter(self.progress.node)
-            && self.room.lacks_for(gain) != Some(Resource::Disk)
+            && self.headroom.lacks_for(gain) != Some(Resource::Disk)
     }
 
     /// Whether keys were deleted, and its node would be below its limit if all its partitions had
     /// shrunk like this one. If all of them together fit, that holds for at least one.
-    fn regains_room(&self, share: DiskShare) -> bool {
-        let expected = u128::from(self.room.used.data) * u128::from(self.data);
+    fn regains_headroom(&self, share: DiskShare) -> bool {
+        let expected = u128::from(self.headroom.used.data) * u128::from(self.data);
         let has_shrunk = self.data < share.data;
-        has_shrunk && expected < u128::from(self.room.data_limit()) * u128::from(share.data)
+        has_shrunk && expected < u128::from(self.headroom.data_limit()) * u128::from(share.data)
     }
 
     /// Bytes of the entries after `index`, if the leader has them all.

@@ -3,8 +3,8 @@
 //!
 //! **Invariant: such a leader takes no new command that would wait for a commit.** The command
 //! stays in its outbox, since the majority may be back soon. Once the outage has lasted for a whole
-//! patience, it is refused at once, so that it holds up no reads of other clients. So are the reads
-//! and the commands on channels that it has taken already.
+//! request timeout, it is refused at once, so that it holds up no reads of other clients. So are
+//! the reads and the commands on channels that it has taken already.
 
 use crate::command::spec::flag;
 use crate::command::{self, Queued, Spec};
@@ -49,7 +49,7 @@ impl Replica {
 
     /// Whether such commands are refused at once.
     pub(in crate::replica) fn has_given_up_on_disk(&self, context: &Context<'_>) -> bool {
-        let lasts = |since| context.now.mono.since(since) >= context.config.timing.patience;
+        let lasts = |since| context.now.mono.since(since) >= context.config.timing.request_timeout;
         self.sparing.awaits_disk_since.is_some_and(lasts)
     }
 
@@ -65,7 +65,7 @@ impl Replica {
         if raft.lease_age(context.now.mono).is_none() {
             for command in self.channels.take_waiting() {
                 let WaitingRead { origin, proto, .. } = command;
-                context.answer(self.base.id, origin, proto, |reply| reply.error(NEEDS_FULL_DISK));
+                context.reply_to(self.base.id, origin, proto, |reply| reply.error(NEEDS_FULL_DISK));
             }
         }
     }

@@ -62,7 +62,7 @@ impl Sparing {
         queries: &Queries,
         context: &Context<'_>,
     ) {
-        if context.peers.rooms.is_tight() {
+        if context.peers.headrooms.is_tight() {
             self.lacks_majority_since = None;
             self.awaits_disk_since = None;
             self.spare_followers(base, feeds, queries, context);
@@ -74,7 +74,7 @@ impl Sparing {
 /// replica has to finish in this turn.
 pub(crate) fn review(replica: &mut Replica, replicas: u64, context: &mut Context<'_>) -> bool {
     let Replica { sparing, base, feeds, queries, snapshot, lag, .. } = replica;
-    let is_needed = context.peers.rooms.is_tight() || sparing.is_active;
+    let is_needed = context.peers.headrooms.is_tight() || sparing.is_active;
     if is_needed && base.raft.leads() {
         sparing.is_behind = false;
         return sparing.review_as_leader(base, feeds, queries, context);

@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 
 use crate::command::{Draft, Ran};
 use crate::context::{Context, Done};
+use crate::headroom::Drafted;
 use crate::ids::PartitionId;
 use crate::message::Report;
 use crate::outputs::Work;
 use crate::replica::apply::long_commands::LongCommands;
-use crate::room::Drafted;
 use crate::rope::{Bytes, Payload, Rope};
 use crate::store::Store;
 use crate::time::Instant;
@@ -90,13 +90,13 @@ impl Drafting {
     ) {
         let (Place::Here(draft), Ran::Long) = (&mut self.draft, &self.last) else { return };
         let steps = (context.config.limits.write_steps, &0.into());
-        self.last = draft.run(store, &mut context.peers.rooms.drafted, steps);
+        self.last = draft.run(store, &mut context.peers.headrooms.drafted, steps);
         if let Ran::Done(results) = &mut self.last {
             self.results = Bytes::from(core::mem::take(results)).into();
         }
-        let others = &mut context.peers.rooms.long_drafts;
-        let room = context.sessions.room.share();
-        if matches!(self.last, Ran::Long) && others.admit(partition, draft.most(), room / 2) {
+        let others = &mut context.peers.headrooms.long_drafts;
+        let headroom = context.sessions.headroom.share();
+        if matches!(self.last, Ran::Long) && others.admit(partition, draft.max(), headroom / 2) {
             self.move_apart(partition, store, long, context);
         }
     }
@@ -132,7 +132,7 @@ impl Drafting {
         all: &mut Drafted,
     ) {
         if matches!(self.draft, Place::Apart(own) if own == number) {
-            draft.book(all);
+            draft.account_for(all);
             self.draft = Place::Here(draft);
         }
     }

@@ -1,5 +1,5 @@
 //! A leader's part in transactions across partitions: it locks keys, runs rounds in a draft, and
-//! logs its piece. Nothing here has to survive, because the store has the locks.
+//! logs its write set. Nothing here has to survive, because the store has the locks.
 //!
 //! **Invariant: [`Participant::locks`] covers the keys that are locked at the end of the log.** So
 //! the leader can hold back exactly the commands that its replicas would refuse.
@@ -8,14 +8,15 @@
 //! as far as the [backlog](crate::replica::write::backlog) has room.
 //!
 //! This is the participant of two-phase commit. [`Participant::take`] only notes the orders of the
-//! coordinator. The end of a turn carries them out in three steps: [`unlock`] logs the piece of the
-//! last batch, [`lock`] logs the locks of the next, and [`serve`] runs a round on applied locks.
+//! coordinator. The end of a turn carries them out in three steps: [`unlock`] logs the write set of
+//! the last batch, [`lock`] logs the locks of the next, and [`serve`] runs a round on applied
+//! locks.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::Reader;
-use crate::command::{self, Draft, Piece, Queued, Step};
+use crate::command::{self, Draft, Queued, Step, WriteSet};
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
 use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
@@ -61,8 +62,8 @@ struct Locked {
     since: Instant,
     remind_at: Instant,
     drafting: Option<Drafting>,
-    /// The piece, until it is proposed.
-    piece: Option<Bytes>,
+    /// The write set, until it is proposed.
+    write_set: Option<Bytes>,
 }
 
 /// An [`Order::Round`] that owns its bytes.
@@ -92,20 +93,20 @@ impl Asker {
     /// This engine itself.
     fn own(partition: PartitionId, context: &Context<'_>) -> Self {
         let engine = context.config.engine;
-        let life = context.life;
-        let query = Query { partition, engine, life, question: Self::QUESTION };
+        let boot = context.boot;
+        let query = Query { partition, engine, boot, question: Self::QUESTION };
         Self { node: context.config.node, query }
     }
 
     fn tell(&self, report: Report<'_>, context: &mut Context<'_>) {
-        context.answer_query(self.node, &self.query.reply(Finding::Transaction(report)));
+        context.reply_to_query(self.node, &self.query.reply(Finding::Transaction(report)));
     }
 }
 
 impl Locked {
     fn new(batch: Option<BatchId>, keys: Vec<u8>, since: Instant) -> Self {
         let remind_at = since.plus(REMIND_EVERY);
-        Self { batch, keys, since, remind_at, drafting: None, piece: None }
+        Self { batch, keys, since, remind_at, drafting: None, write_set: None }
     }
 }
 
@@ -121,13 +122,13 @@ impl Participant {
         self.locks().is_some_and(|keys| command::meets_locks(request.spec, &request.args, keys))
     }
 
-    /// Whether commands still wait for the locks. After the patience, they get their error. For
-    /// inherited locks, the patience begins once the new leader has applied them.
+    /// Whether commands still wait for the locks. After the request timeout, they get their error.
+    /// For inherited locks, the request timeout begins once the new leader has applied them.
     pub(in crate::replica) fn is_patient(&self, context: &Context<'_>) -> bool {
         let ages = |locked: &&Locked| locked.batch.is_some();
         let age =
             self.locked.as_ref().filter(ages).map(|locked| context.now.mono.since(locked.since));
-        age < Some(context.config.timing.patience)
+        age < Some(context.config.timing.request_timeout)
     }
 
     /// Whether a command has to wait for the end of the locks.
@@ -161,7 +162,7 @@ impl Participant {
     pub(in crate::replica) fn deadline(&self, base: &Base, now: Instant) -> Option<Instant> {
         let Self { locked, round, has_fewer_locks, .. } = self;
         let can_work = match locked {
-            Some(locked) => locked.piece.is_some() && may_unlock(base),
+            Some(locked) => locked.write_set.is_some() && may_unlock(base),
             None => round.is_some() && may_propose(base),
         };
         let at = if *has_fewer_locks || can_work { now } else { locked.as_ref()?.remind_at };
@@ -206,10 +207,10 @@ impl Participant {
                 self.round = Some(Round { asker, batch, number, locks, calls });
                 self.is_active = true;
             }
-            Order::Finish { batch, piece } => {
+            Order::Finish { batch, write_set } => {
                 self.round.take_if(|round| round.batch == batch);
                 if let Some(locked) = self.locked_by(batch) {
-                    locked.piece.get_or_insert_with(|| piece.to_bytes());
+                    locked.write_set.get_or_insert_with(|| write_set.to_bytes());
                 }
             }
             Order::Continue { batch } => {
@@ -246,7 +247,7 @@ impl Participant {
         if let Some(Locked { since, .. }) = self.locked.take_if(is_outdated) {
             let applied = base.store.locks();
             self.locked = applied.map(|it| Locked::new(Some(it.batch), it.keys.0.to_vec(), since));
-            // Only now can it ask for their end, so commands wait a whole patience for that.
+            // Only now can it ask for their end, so commands wait a whole request timeout for that.
             self.locked.iter_mut().for_each(|locked| locked.since = now);
             self.has_fewer_locks = true;
         }
@@ -270,7 +271,7 @@ fn may_propose(base: &Base) -> bool {
 }
 
 /// Whether this replica takes an order now. A transfer waits for the reads of its leader, and those
-/// may wait for the end of the locks. So that leader still takes its piece.
+/// may wait for the end of the locks. So that leader still takes its write set.
 pub(in crate::replica) fn takes(order: &Order<'_>, base: &Base) -> bool {
     base.accepts() || matches!(order, Order::Finish { .. }) && holds_transfer_up(base)
 }
@@ -301,26 +302,26 @@ fn may_lock(bytes: &[u8]) -> bool {
     }
 }
 
-/// Before the held commands: proposes the piece, if it has come.
+/// Before the held commands: proposes the write set, if it has come.
 pub(in crate::replica) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
     let may_unlock = may_unlock(&replica.base);
-    let Some(Locked { batch: Some(batch), keys, piece: Some(piece), .. }) =
-        replica.participant.locked.take_if(|locked| locked.piece.is_some() && may_unlock)
+    let Some(Locked { batch: Some(batch), keys, write_set: Some(write_set), .. }) =
+        replica.participant.locked.take_if(|locked| locked.write_set.is_some() && may_unlock)
     else {
         return;
     };
-    let step = Step::Finish(batch, Piece(&[])).followed_by(&piece.clone().into());
+    let step = Step::Finish(batch, WriteSet(&[])).followed_by(&write_set.clone().into());
     let index = propose(replica, &step, context);
     replica.touched.note_locks(LockSet(&keys), index);
     replica.blocked.end_offers_across(LockSet(&keys), index);
-    note_piece(replica, &piece, index, context);
+    note_write_set(replica, &write_set, index, context);
     replica.queries.note_unlock();
 }
 
-/// Shows the writes of a piece to the clients that wait for elements, as with any other write.
-fn note_piece(replica: &mut Replica, piece: &[u8], index: Index, context: &Context<'_>) {
+/// Shows the writes of a write set to the clients that wait for elements, as with any other write.
+fn note_write_set(replica: &mut Replica, write_set: &[u8], index: Index, context: &Context<'_>) {
     let claims = replica.blocked.waiting_clients() > 0;
-    command::each_command(Piece(piece).calls(), |Queued { spec, keyspace, args }| {
+    command::each_command(WriteSet(write_set).calls(), |Queued { spec, keyspace, args }| {
         if claims {
             command::uses(spec, *keyspace, args, |one| {
                 replica.blocked.claim_added(&replica.base, one, context);
@@ -478,7 +479,7 @@ impl Replica {
     ) {
         self.long_commands.end_loan(number);
         if let Some(Locked { drafting: Some(drafting), .. }) = &mut self.participant.locked {
-            drafting.take_back(number, draft, &mut context.peers.rooms.drafted);
+            drafting.take_back(number, draft, &mut context.peers.headrooms.drafted);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! The transactions that wait at the leader of partition 0. Each has come as a write, but enters
-//! the log only as its reply, together with the pieces of its batch.
+//! the log only as its reply, together with the write sets of its batch.
 //!
 //! **Invariant: numbered writes enter the log in the order of their arrival.** So the coordinator
 //! can tell beforehand which of them the replicas will take for repeated ones, and runs the others.
@@ -14,15 +14,16 @@ use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::base::Base;
-use crate::replica::forwarding::{Answers, Verdict};
+use crate::replica::forwarding::{Replies, Verdict};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::rope::{Bytes, Rope};
 use crate::time::Span;
 
 /// A step may need two commits in a row, and each may wait for a sync that is under way.
 const SYNCS_OF_STEP: u64 = 4;
-/// However slow the disks are, a step waits no longer than this many times the usual patience.
-const MOST_PATIENCES: u64 = 6;
+/// However slow the disks are, a step waits no longer than this many times the usual request
+/// timeout.
+const MAX_TIMEOUTS: u64 = 6;
 
 /// What the leader of partition 0 has got for its coordinator.
 #[derive(Debug, Default)]
@@ -70,7 +71,7 @@ impl Submissions {
         let takes = is_transaction || stays_behind;
         if takes {
             self.bytes += request.args.encoded_len();
-            context.sessions.room.take(request.args.encoded_len());
+            context.sessions.headroom.take(request.args.encoded_len());
             self.waiting.push_back(StoredRequest::new(request, context.now.mono));
         }
         takes
@@ -87,17 +88,17 @@ impl Submissions {
     pub(crate) fn offer(
         &mut self,
         base: &Base,
-        answers: &Answers,
+        replies: &Replies,
         mut take: impl FnMut(&Request<'_>, bool) -> bool,
     ) {
         assert!(is_settled(base), "no numbered write is on its way into the log");
         // The replicas will judge these writes in this order, so a copy foretells their verdicts.
-        let mut answers = answers.without_replies();
+        let mut replies = replies.without_replies();
         let mut buffer = ArgsBuffer::default();
         self.has_batch = true;
         for command in self.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec) {
             let is_fresh =
-                command.forwarded.is_none_or(|write| foretell_fresh(&mut answers, write));
+                command.forwarded.is_none_or(|write| foretell_fresh(&mut replies, write));
             if !take(&command.request(&mut buffer), is_fresh) {
                 break;
             }
@@ -106,8 +107,8 @@ impl Submissions {
 
     /// Tells other nodes that their transactions are not lost, as long as this leader commits.
     pub(crate) fn reassure(&self, base: &Base, context: &mut Context<'_>) {
-        let patience = patience_with(base.id, context);
-        let works = base.accepts() && base.raft.commits(context.now.mono, patience);
+        let timeout = timeout_with(base.id, context);
+        let works = base.accepts() && base.raft.commits(context.now.mono, timeout);
         let mut nodes = BTreeSet::new();
         for origin in self.origins().filter(|_| works) {
             if matches!(origin, Origin::Peer { node, .. } if nodes.insert(node)) {
@@ -128,11 +129,11 @@ impl Submissions {
     }
 }
 
-/// Whether the replicas will apply a numbered write. If so, it counts as applied in `answers`.
-fn foretell_fresh(answers: &mut Answers, write: Forwarded) -> bool {
-    let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
+/// Whether the replicas will apply a numbered write. If so, it counts as applied in `replies`.
+fn foretell_fresh(replies: &mut Replies, write: Forwarded) -> bool {
+    let is_fresh = replies.judge(write.node, write.sequence) == Verdict::Fresh;
     if is_fresh {
-        answers.record(write.node, write.sequence, &[], <_>::default());
+        replies.record(write.node, write.sequence, &[], <_>::default());
     }
     is_fresh
 }
@@ -176,15 +177,15 @@ pub(crate) fn propose(
 }
 
 /// How long a step of a transaction may wait for a partition. Slow syncs of a majority extend the
-/// patience. A disk that hangs completes none, so it gains no time.
-pub(crate) fn patience_with(id: PartitionId, context: &Context<'_>) -> Span {
+/// request timeout. A disk that hangs completes none, so it gains no time.
+pub(crate) fn timeout_with(id: PartitionId, context: &Context<'_>) -> Span {
     let disks = context.peers.disks(context.config.node, context.now.mono);
     let reports = context.ring.row(id).nodes().filter_map(|node| disks.of(node));
     let mut syncs: Vec<Span> = reports.map(|report| report.last_sync).collect();
     syncs.sort_unstable();
     let median = syncs.get(syncs.len() / 2).map_or(0, |sync| sync.0);
-    let usual = context.config.timing.patience.0;
-    Span((SYNCS_OF_STEP * median).clamp(usual, MOST_PATIENCES * usual))
+    let usual = context.config.timing.request_timeout.0;
+    Span((SYNCS_OF_STEP * median).clamp(usual, MAX_TIMEOUTS * usual))
 }
 
 /// A participant knows a batch of this term that the leader here has not begun. Either it is

@@ -61,12 +61,12 @@ struct Running {
 impl Backlog {
     /// Whether a command of a node may join the log now.
     #[inline]
-    pub(in crate::replica) fn has_room(&self, node: NodeId, spec: &Spec) -> bool {
-        !spec.rereads || self.has_room_for_one(node)
+    pub(in crate::replica) fn has_headroom(&self, node: NodeId, spec: &Spec) -> bool {
+        !spec.rereads || self.has_headroom_for_one(node)
     }
 
     #[inline(never)]
-    fn has_room_for_one(&self, node: NodeId) -> bool {
+    fn has_headroom_for_one(&self, node: NodeId) -> bool {
         self.expected.get(&node).is_none_or(|expected| *expected < BUDGET)
     }
 

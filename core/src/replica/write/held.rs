@@ -3,7 +3,7 @@
 //!
 //! **Invariant: a client that waits for an element takes it before a later command sees it.** Only
 //! pushes that wake further clients go first. The promise ends with the leadership, and after
-//! [`MOST_HELD`] or the time limit of the offer.
+//! [`MAX_HELD`] or the time limit of the offer.
 //!
 //! **Invariant: the commands of a sender keep their order.** Commands of other senders on other
 //! keys do not wait. The leader cannot tell the clients of another node apart, so such a node is
@@ -18,7 +18,7 @@ use core::hint::cold_path;
 
 use crate::command::Spec;
 use crate::context::{Context, Origin, Request, StoredRequest, writes};
-use crate::ids::{ClientId, EngineId, Life, NodeId};
+use crate::ids::{Boot, ClientId, EngineId, NodeId};
 use crate::message::Fate;
 use crate::replica::{Outbox, Replica};
 use crate::resp::ArgsBuffer;
@@ -26,7 +26,7 @@ use crate::session::Holding;
 use crate::time::{Instant, Span};
 
 /// The longest time that a command waits for woken clients.
-const MOST_HELD: Span = Span::millis(250);
+const MAX_HELD: Span = Span::millis(250);
 
 /// The commands that a leader holds back.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ impl Sender {
 #[derive(Clone, Copy, Debug)]
 struct Returned {
     /// Its name at its node. The id rises if the node puts another command before it.
-    name: (Life, u64),
+    name: (Boot, u64),
     since: Instant,
     /// Whether it has not come again yet.
     away: bool,
@@ -77,7 +77,7 @@ impl Held {
 
     /// When the first command has waited long enough.
     pub(in crate::replica) fn deadline(&self) -> Option<Instant> {
-        self.commands.front().map(|command| command.since.plus(MOST_HELD))
+        self.commands.front().map(|command| command.since.plus(MAX_HELD))
     }
 
     #[inline]
@@ -147,13 +147,13 @@ impl Held {
     /// Returns the origin of that write, or `None` if the node would not change the order.
     fn return_from(&mut self, at: usize, last: Origin) -> Option<Origin> {
         let StoredRequest { origin, since, .. } = self.commands[at];
-        let Origin::Peer { node, life, id, .. } = origin else { return None };
-        let repeated = self.returned.get(&node).is_some_and(|before| before.name == (life, id));
+        let Origin::Peer { node, boot, id, .. } = origin else { return None };
+        let repeated = self.returned.get(&node).is_some_and(|before| before.name == (boot, id));
         // One refusal ends one attempt.
         if !is_same_attempt(origin, last) || repeated {
             return None;
         }
-        self.returned.insert(node, Returned { name: (life, id), since, away: true });
+        self.returned.insert(node, Returned { name: (boot, id), since, away: true });
         Some(self.drop_from(at))
     }
 
@@ -186,7 +186,7 @@ fn id_of(origin: Origin) -> Option<u64> {
 
 fn is_same_attempt(one: Origin, other: Origin) -> bool {
     let attempt_of = |origin| match origin {
-        Origin::Peer { node, life, attempt, .. } => Some((node, life, attempt)),
+        Origin::Peer { node, boot, attempt, .. } => Some((node, boot, attempt)),
         Origin::None | Origin::Client(_) | Origin::Engine(..) => None,
     };
     attempt_of(one) == attempt_of(other)
@@ -245,7 +245,7 @@ impl Replica {
         let meets_obstacle = || is_next && self.must_wait(request, since, is_first, context);
         let waits = follows_held || meets_obstacle();
         if waits {
-            context.sessions.room.take(request.args.encoded_len());
+            context.sessions.headroom.take(request.args.encoded_len());
             context.sessions.tally.across.lock_waits += u64::from(self.participant.is_active);
             self.held.add(StoredRequest::new(request, since), again.is_some());
         }
@@ -308,7 +308,7 @@ impl Replica {
         is_first: bool,
         context: &Context<'_>,
     ) -> bool {
-        let meets_claim = context.now.mono.since(since) < MOST_HELD
+        let meets_claim = context.now.mono.since(since) < MAX_HELD
             && !request.spec.waits_for_element()
             && self.blocked.meets_claim(&self.base, request, is_first, context);
         meets_claim || self.participant.delays(request, context)
@@ -327,14 +327,14 @@ impl Replica {
         cold_path();
         let now = context.now.mono;
         let mut buffer = ArgsBuffer::default();
-        self.held.returned.retain(|_, returned| now.since(returned.since) < MOST_HELD);
+        self.held.returned.retain(|_, returned| now.since(returned.since) < MAX_HELD);
         while let Some(first) = self.held.commands.front().filter(|_| self.may_release()) {
             let is_first = !self.held.awaits_returned();
             if self.must_wait(&first.request(&mut buffer), first.since, is_first, context) {
                 return;
             }
             let node = first.forwarded.map_or(context.config.node, |forwarded| forwarded.node);
-            if !self.backlog.has_room(node, first.spec) && self.send_back(outbox, context) {
+            if !self.backlog.has_headroom(node, first.spec) && self.send_back(outbox, context) {
                 continue;
             }
             let command = self.held.remove(0);
@@ -353,13 +353,13 @@ impl Replica {
     fn send_back(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) -> bool {
         let origin = self.held.commands[0].origin;
         let mut buffer = ArgsBuffer::default();
-        let Origin::Peer { node, life, attempt, .. } = origin else {
+        let Origin::Peer { node, boot, attempt, .. } = origin else {
             for command in self.held.remove_all(Sender::of(origin)) {
                 outbox.accept(self.base.id, &command.request(&mut buffer), context);
             }
             return true;
         };
-        let receiver = self.receivers.get_mut(&node).filter(|it| it.is_taking((life, attempt)));
+        let receiver = self.receivers.get_mut(&node).filter(|it| it.is_taking((boot, attempt)));
         let Some(receiver) = receiver else { return false };
         receiver.refuse();
         self.held.drop_from(0);

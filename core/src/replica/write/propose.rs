@@ -19,7 +19,7 @@ use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::apply::script_caches::Retention;
 use crate::replica::base::Base;
-use crate::replica::memory::expiry::MOST_OPERATIONS;
+use crate::replica::memory::expiry::MAX_OPERATIONS;
 use crate::replica::read::reads::Position;
 use crate::replica::ring::reshard::is_surely_unsealed;
 use crate::replica::write::backlog::Backlog;
@@ -30,8 +30,8 @@ use crate::rope::Rope;
 use crate::time::Stamp;
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
-const MOST: Size = Size::new(60_000, 3);
-const _: () = assert!(MOST.usual() + 2 * MOST_OPERATIONS < 1 << 16, "expiry joins a full batch");
+const MAX: Size = Size::new(60_000, 3);
+const _: () = assert!(MAX.usual() + 2 * MAX_OPERATIONS < 1 << 16, "expiry joins a full batch");
 
 /// The most bytes that a usual operation has beside its arguments.
 const BESIDE_ARGUMENTS: usize = 48;
@@ -107,7 +107,7 @@ impl Batch {
 
     /// Whether one more operation fits into it.
     pub(in crate::replica) fn has_place(&self) -> bool {
-        self.waiters.len() < MOST.usual() && !self.awaited && !self.is_cut()
+        self.waiters.len() < MAX.usual() && !self.awaited && !self.is_cut()
     }
 
     /// Adds an operation, and the receiver of its reply.
@@ -157,9 +157,9 @@ impl Base {
     #[inline]
     fn fills_entry(&self, args: &Args<'_>, config: &EngineConfig) -> bool {
         let bytes = self.batch.bytes();
-        let most = config.limits.entry_bytes;
-        (most / 2..=most).contains(&bytes)
-            && bytes + args.encoded_len() + BESIDE_ARGUMENTS > most
+        let max = config.limits.entry_bytes;
+        (max / 2..=max).contains(&bytes)
+            && bytes + args.encoded_len() + BESIDE_ARGUMENTS > max
             && self.may_propose_part(config)
     }
 
@@ -243,7 +243,7 @@ impl Replica {
             return;
         }
         let Request { origin, spec, proto, ref args, .. } = *request;
-        let is_full = self.base.batch.len() >= MOST.within(&context.config.limits);
+        let is_full = self.base.batch.len() >= MAX.within(&context.config.limits);
         if is_full || self.base.batch.awaited || self.base.fills_entry(args, context.config) {
             self.propose_whole(context);
         }
@@ -251,7 +251,7 @@ impl Replica {
         if request.forwarded.is_none()
             && let Err(refusal) = command::check(spec, args)
         {
-            context.answer(self.base.id, origin, proto, |reply| refusal.put(reply));
+            context.reply_to(self.base.id, origin, proto, |reply| refusal.put(reply));
             return;
         }
         if Retention::concerns(spec) {
@@ -262,7 +262,7 @@ impl Replica {
         }
         self.put_write(request, context);
         self.note_write(request, context);
-        let local = request.manner == Manner::Local && self.may_answer_early(request);
+        let local = request.manner == Manner::Local && self.may_reply_early(request);
         self.base.batch.waiters.push(BatchWaiter { origin, proto, local });
     }
 
@@ -319,7 +319,7 @@ impl Replica {
     /// Whether a write of the ack level `local` may get its OK before it is applied. No lock, seal
     /// or closed keyspace may refuse it afterwards.
     #[inline(always)]
-    fn may_answer_early(&self, request: &Request<'_>) -> bool {
+    fn may_reply_early(&self, request: &Request<'_>) -> bool {
         let Request { spec, keyspace, args, .. } = request;
         !self.participant.bars(request)
             && is_surely_unsealed(&self.base, &self.touched)
@@ -439,14 +439,14 @@ impl Replica {
         if self.base.batch.is_empty() {
             return;
         }
-        let most = context.config.limits.entry_bytes;
-        let needs_parts = self.base.batch.bytes() > most;
+        let max = context.config.limits.entry_bytes;
+        let needs_parts = self.base.batch.bytes() > max;
         if needs_parts && self.base.raft.leads() {
             let waits = !self.base.batch.is_cut()
                 && self.base.batch.entry.len() > ENOUGH.within(&context.config.limits);
-            self.cut_batch(most);
+            self.cut_batch(max);
             if !waits && self.base.may_propose_part(context.config) {
-                self.propose_part(most, context);
+                self.propose_part(max, context);
             }
             return;
         }
@@ -461,15 +461,15 @@ impl Replica {
         }
     }
 
-    /// Begins to propose the batch in parts of at most `most` bytes. The last part has a later
+    /// Begins to propose the batch in parts of at most `max` bytes. The last part has a later
     /// index than the whole batch, so the reads for that index move.
-    fn cut_batch(&mut self, most: usize) {
+    fn cut_batch(&mut self, max: usize) {
         if self.base.batch.is_cut() {
             return;
         }
         let first = self.base.raft.log.last().next();
         let body = self.base.batch.bytes() - entry::HEADER;
-        let parts = body.div_ceil(most) as u64 - 1;
+        let parts = body.div_ceil(max) as u64 - 1;
         let index = Index(first.0 + parts);
         self.base.batch.cut = Some(Cut { proposed: entry::HEADER, index });
         if self.expiry.index == first {
@@ -482,15 +482,15 @@ impl Replica {
         self.backlog.move_writes(first, index);
     }
 
-    /// Proposes the next `most` bytes of a batch that is cut.
-    fn propose_part(&mut self, most: usize, context: &mut Context<'_>) {
-        self.base.batch.copy_shared(most);
+    /// Proposes the next `max` bytes of a batch that is cut.
+    fn propose_part(&mut self, max: usize, context: &mut Context<'_>) {
+        self.base.batch.copy_shared(max);
         let length = self.base.batch.bytes();
         let cut = self.base.batch.cut.as_mut().expect("the batch was cut");
         let from = cut.proposed;
         let left = length - from;
-        cut.proposed += left.min(most);
-        if left <= most {
+        cut.proposed += left.min(max);
+        if left <= max {
             assert_eq!(
                 self.base.raft.log.last().next(),
                 cut.index,
@@ -504,13 +504,13 @@ impl Replica {
         let stamp = self.base.next_stamp(context);
         let mut part = core::mem::take(context.scratch);
         entry::begin(&mut part, Kind::Part, stamp);
-        part.extend_from_slice(&self.base.batch.entry[from..from + most]);
+        part.extend_from_slice(&self.base.batch.entry[from..from + max]);
         self.base.raft.propose(&part, &mut context.raft());
         *context.scratch = part;
     }
 
     /// Answers the writes of level `local` that are on the disk here.
-    pub(in crate::replica) fn answer_local_writes(&mut self, context: &mut Context<'_>) {
+    pub(in crate::replica) fn reply_to_local_writes(&mut self, context: &mut Context<'_>) {
         if !core::mem::take(&mut self.has_local_writes) {
             return;
         }
@@ -528,7 +528,7 @@ impl Replica {
                 continue;
             }
             let origin = core::mem::replace(&mut waiter.origin, Origin::None);
-            context.answer_early(self.base.id, origin, (waiter.term, waiter.index));
+            context.reply_early(self.base.id, origin, (waiter.term, waiter.index));
         }
     }
 

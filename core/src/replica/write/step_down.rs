@@ -131,10 +131,10 @@ impl Recalled {
         for (_, command) in self.unsent.extract_if(.., |place, _| is_free(place)) {
             self.bytes -= size(&command);
             let waited = context.now.mono.since(command.since);
-            if waited < context.config.timing.patience && !context.has_left(command.origin) {
+            if waited < context.config.timing.request_timeout && !context.has_left(command.origin) {
                 outbox.accept(id, &command.request(&mut buffer), context);
             } else {
-                context.answer(id, command.origin, command.proto, |reply| reply.error(NO_LEADER));
+                context.reply_to(id, command.origin, command.proto, |reply| reply.error(NO_LEADER));
             }
         }
         self.is_due = false;
@@ -147,7 +147,7 @@ impl Recalled {
     fn store(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> StoredRequest {
         let command = StoredRequest::new(request, context.now.mono);
         self.bytes += size(&command);
-        context.sessions.room.take(size(&command));
+        context.sessions.headroom.take(size(&command));
         command
     }
 
@@ -303,10 +303,11 @@ pub(in crate::replica) fn committed(
     for read in replica.recalled.settle(write) {
         match replica.read_at_once(&read.request(&mut buffer), context) {
             Some((reply, lookups)) => {
-                context.answer_read(replica.base.id, read.origin, &reply, lookups);
+                context.reply_to_read(replica.base.id, read.origin, &reply, lookups);
             }
             None => {
-                context.answer(replica.base.id, read.origin, read.proto, |it| it.error(OVERTAKEN));
+                context
+                    .reply_to(replica.base.id, read.origin, read.proto, |it| it.error(OVERTAKEN));
             }
         }
     }
@@ -316,6 +317,6 @@ pub(in crate::replica) fn committed(
 #[cold]
 pub(in crate::replica) fn forget(replica: &mut Replica, write: Origin, context: &mut Context<'_>) {
     for read in replica.recalled.settle(write) {
-        context.answer(replica.base.id, read.origin, read.proto, |reply| reply.error(OVERTAKEN));
+        context.reply_to(replica.base.id, read.origin, read.proto, |reply| reply.error(OVERTAKEN));
     }
 }

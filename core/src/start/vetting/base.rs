@@ -14,7 +14,7 @@ use crate::start::reasons::{Notice, Refusal};
 use crate::time::{Instant, Span};
 
 /// The most nodes that any table here remembers.
-pub(super) const MOST_NODES: usize = NodeId::MOST.0 as usize;
+pub(super) const MAX_NODES: usize = NodeId::MAX.0 as usize;
 
 /// What a node has read from its directory or decided for it, and the timing of its links.
 #[derive(Clone, Copy, Debug, Default)]
@@ -84,7 +84,7 @@ impl Base {
 
     /// Takes the outcome of a handshake.
     pub(super) fn note(&mut self, at: SocketAddr, theirs: Option<&Greeting>) {
-        if self.identities.len() > 2 * MOST_NODES {
+        if self.identities.len() > 2 * MAX_NODES {
             self.identities.pop_first();
         }
         let known = self.identities.entry(at).or_default();

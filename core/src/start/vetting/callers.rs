@@ -16,15 +16,15 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Action;
-use super::base::{Base, MOST_NODES};
+use super::base::{Base, MAX_NODES};
 use super::survivors::{Survivors, Verdict};
 use crate::start::greeting::Greeting;
-use crate::start::question::{Answer, Form, Question, Target, lead_nowhere};
+use crate::start::question::{Form, Question, Replies, Target, lead_nowhere};
 use crate::start::reasons::Notice;
 use crate::time::Instant;
 
 /// Callers that wait for a round. Further ones call again.
-const MOST_CALLERS: usize = 16;
+const MAX_CALLERS: usize = 16;
 
 /// The trusted nodes, and those that wait for a verdict, by [`Greeting::instance`].
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ pub(super) struct Callers {
 #[derive(Debug, Default)]
 struct Round {
     callers: BTreeMap<u64, Greeting>,
-    peers: Vec<Answer>,
+    peers: Vec<Replies>,
     /// The inquiries that are under way.
     open: Vec<Inquiry>,
 }
@@ -60,18 +60,18 @@ impl Round {
         self.open.push(inquiry);
     }
 
-    /// Takes the answer to an inquiry. Returns its caller, if that has proven to be a survivor.
+    /// Takes the reply to an inquiry. Returns its caller, if that has proven to be a survivor.
     fn take_inquiry(
         &mut self,
-        answer: &Answer,
+        response: &Replies,
         survivors: &mut Survivors,
         base: &mut Base,
     ) -> Option<Greeting> {
-        let place = self.open.iter().position(|it| answer.question.to == Target::Node(it.at));
+        let place = self.open.iter().position(|it| response.question.to == Target::Node(it.at));
         let inquiry = self.open.remove(place.expect("each answer has its question"));
         let caller = self.callers.get_mut(&inquiry.caller).expect("a round keeps its callers");
         // Another node may have the address by now.
-        let reply = answer.greetings().find(|it| it.identity().matches(caller.identity()));
+        let reply = response.greetings().find(|it| it.identity().matches(caller.identity()));
         if let Some(reply) = reply.filter(|_| !inquiry.is_second) {
             caller.statement.clone_from(&reply.statement);
         }
@@ -135,20 +135,20 @@ impl Callers {
         self.round = Some(round);
     }
 
-    /// Takes an answer of the round. Returns the nodes that it has made trusted.
-    pub(super) fn answered(
+    /// Takes a reply of the round. Returns the nodes that it has made trusted.
+    pub(super) fn replied(
         &mut self,
-        answer: Answer,
+        reply: Replies,
         survivors: &mut Survivors,
         base: &mut Base,
     ) -> Vec<Greeting> {
         let mut round = self.round.take().expect("only a round asks questions");
         let mut trusted = Vec::new();
-        if answer.peer().is_some() {
-            trusted.extend(answer.greetings().cloned());
-            round.peers.push(answer);
+        if reply.peer().is_some() {
+            trusted.extend(reply.greetings().cloned());
+            round.peers.push(reply);
         } else {
-            trusted.extend(round.take_inquiry(&answer, survivors, base));
+            trusted.extend(round.take_inquiry(&reply, survivors, base));
         }
         let is_over = round.open.is_empty() && round.peers.len() == base.config.peers.len();
         if is_over {
@@ -180,14 +180,14 @@ impl Callers {
     }
 
     fn trust(&mut self, theirs: &Greeting) {
-        if self.trusted.len() > MOST_NODES {
+        if self.trusted.len() > MAX_NODES {
             self.trusted.pop_first();
         }
         self.trusted.insert(theirs.instance);
     }
 
     fn enqueue(&mut self, caller: &Greeting) {
-        if self.waiting.len() < MOST_CALLERS {
+        if self.waiting.len() < MAX_CALLERS {
             self.waiting.insert(caller.instance, caller.clone());
         }
     }

@@ -24,7 +24,7 @@ use core::net::SocketAddr;
 
 use super::config::StartConfig;
 use super::greeting::{Directory, Greeting, RingFacts};
-use super::question::{Answer, Form, Question, Target};
+use super::question::{Form, Question, Replies, Target};
 use super::reasons::{Notice, Refusal};
 use crate::ids::NodeId;
 use crate::ring::State;
@@ -43,7 +43,7 @@ const RESERVED_FOR: Span = Span::millis(10_000);
 /// What the driver has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Ask a question, and pass its answer to [`Vetting::answered`].
+    /// Ask a question, and pass its reply to [`Vetting::replied`].
     Ask(Question),
     /// Close all connections of the engines.
     Disconnect,
@@ -129,16 +129,16 @@ impl Vetting {
         self.base.note(at, theirs);
     }
 
-    /// Takes the answer to an [`Action::Ask`].
-    pub fn answered(&mut self, answer: Answer) {
-        let trusted = self.callers.answered(answer, &mut self.survivors, &mut self.base);
+    /// Takes the reply to an [`Action::Ask`].
+    pub fn replied(&mut self, reply: Replies) {
+        let trusted = self.callers.replied(reply, &mut self.survivors, &mut self.base);
         for theirs in &trusted {
             self.greeted(theirs);
         }
     }
 
     /// Ends the node if most of those that it has heard have other settings. Before it serves, it
-    /// collects the answers of all peers, and then compares them at once.
+    /// collects the replies of all peers, and then compares them at once.
     pub fn compare_settings(&mut self) {
         self.agreement.compare(self.base.claim.was_used, &mut self.base);
     }
@@ -172,10 +172,10 @@ impl Vetting {
         all.map(|to| Question { to, form: Form::Inquiry }).collect()
     }
 
-    /// Whether the answers to those questions show enough members to repair this node. Until then,
+    /// Whether the replies to those questions show enough members to repair this node. Until then,
     /// it has to leave its files as they are.
-    pub fn has_repairers(&self, answers: &[Answer]) -> bool {
-        repair::has_repairers(answers, &self.base)
+    pub fn has_repairers(&self, replies: &[Replies]) -> bool {
+        repair::has_repairers(replies, &self.base)
     }
 
     /// Lets this node join again if it was removed.
@@ -185,12 +185,12 @@ impl Vetting {
 
     /// Reserves a number for a new node, at least this one. All new nodes ask the live member with
     /// the lowest number, so no two get the same.
-    pub fn reserve(&mut self, least: u32) -> u32 {
+    pub fn reserve(&mut self, min: u32) -> u32 {
         let Facts { now, ring, ref addresses, .. } = self.base.facts;
         let recent = self.reserved.filter(|it| now.since(it.at) < RESERVED_FOR);
         let heard = addresses.keys().copied().fold(self.base.config.node, Ord::max);
         let last = recent.map_or(0, |it| it.number).max(heard.0).max(ring.last_node);
-        let number = last.saturating_add(1).max(least);
+        let number = last.saturating_add(1).max(min);
         self.reserved = Some(Reserved { number, at: now });
         number
     }

@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 
 use super::base::Base;
 use crate::start::greeting::Greeting;
-use crate::start::question::Answer;
+use crate::start::question::Replies;
 
-/// Whether enough members serve to repair this node, by the answers of all nodes that it knows.
-pub(super) fn has_repairers(answers: &[Answer], base: &Base) -> bool {
+/// Whether enough members serve to repair this node, by the replies of all nodes that it knows.
+pub(super) fn has_repairers(replies: &[Replies], base: &Base) -> bool {
     // A node that searches may be a member that has lost its disk.
-    let silent = answers.iter().filter(|it| it.greetings().all(Greeting::is_searching));
-    let silent: BTreeSet<_> = silent.filter_map(Answer::first_address).collect();
-    let greetings = answers.iter().flat_map(Answer::greetings);
+    let silent = replies.iter().filter(|it| it.greetings().all(Greeting::is_searching));
+    let silent: BTreeSet<_> = silent.filter_map(Replies::first_address).collect();
+    let greetings = replies.iter().flat_map(Replies::greetings);
     let others: Vec<_> =
         greetings.filter(|it| it.node != base.config.node && base.shares_identity(it)).collect();
     let known = silent.len() + others.iter().map(|it| it.node).collect::<BTreeSet<_>>().len();

@@ -8,7 +8,7 @@
 use alloc::collections::BTreeMap;
 
 use super::Action;
-use super::base::{Base, MOST_NODES};
+use super::base::{Base, MAX_NODES};
 use crate::start::config::RING_VOTERS;
 use crate::start::greeting::Greeting;
 use crate::start::reasons::Notice;
@@ -54,7 +54,7 @@ impl Survivors {
 
     /// Holds the founding if the caller may be a survivor. A sole founder needs no connections.
     pub(super) fn hold_founding_for(&mut self, caller: &Greeting, base: &mut Base) {
-        let is_new = self.0.len() < MOST_NODES && !self.0.contains_key(&caller.instance);
+        let is_new = self.0.len() < MAX_NODES && !self.0.contains_key(&caller.instance);
         if !(is_new && base.config.settings.founders() > 1 && base.config.may_survive(caller)) {
             return;
         }

@@ -1,6 +1,6 @@
-//! A large JSON document. Its only item is its text, which lies in the pieces of a [`Tree`].
+//! A large JSON document. Its only item is its text, which lies in the chunks of a [`Tree`].
 //!
-//! **Invariant: a write decides the [`Hashing`] of its document, and the pieces decide nothing.**
+//! **Invariant: a write decides the [`Hashing`] of its document, and the chunks decide nothing.**
 //! So replicas have the same digest, although each may have cut the text in other places.
 
 use alloc::boxed::Box;
@@ -28,7 +28,7 @@ pub(crate) enum Hashing {
     /// Like a list of one element, which takes a pass over the text. Release 0.7 knows only this.
     Whole,
     /// By the checksum of its tree. Snapshots mark such a document.
-    Pieces,
+    Chunks,
 }
 
 /// The text of a document.
@@ -91,7 +91,7 @@ impl Document {
     pub(super) fn verify(&self, parts: &mut Parts, budget: &mut usize) -> bool {
         let end = self.bytes().min(parts.done.saturating_add(*budget));
         let mut checksum = parts.sum as u64;
-        let mut add = |piece: &[u8]| checksum = Checksum::extend(checksum, piece);
+        let mut add = |chunk: &[u8]| checksum = Checksum::extend(checksum, chunk);
         self.tree.root().visit(parts.done..end, &mut add);
         *budget -= end - parts.done;
         let is_complete = end == self.bytes();
@@ -130,9 +130,9 @@ fn sum_of(root: Value<'_>, hashing: Hashing, checksum: impl FnOnce() -> u64) -> 
     match hashing {
         Hashing::Whole => {
             let mut hasher = Xxh3Default::new();
-            root.visit(0..root.size(), &mut |piece| hasher.update(piece));
+            root.visit(0..root.size(), &mut |chunk| hasher.update(chunk));
             hasher.digest128()
         }
-        Hashing::Pieces => (root.size() as u128) << 64 | u128::from(checksum()),
+        Hashing::Chunks => (root.size() as u128) << 64 | u128::from(checksum()),
     }
 }

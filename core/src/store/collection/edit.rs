@@ -11,7 +11,7 @@ use crate::store::collection::undo::{Earlier, Undo};
 use crate::store::collection::{
     Collection, Form, Hashing, Items, Layout, is_item, name_of, packed,
 };
-use crate::store::waste::{SPARE_MOST, Waste};
+use crate::store::waste::{MAX_SPARE, Waste};
 use crate::time::WallTime;
 
 /// A collection that a command may change.
@@ -55,15 +55,15 @@ impl<'c> Edit<'c> {
     }
 
     /// Runs `edit`, and keeps an earlier state of the collection valid. Takes the cost of its
-    /// patches from `room`.
+    /// patches from `headroom`.
     pub(in crate::store) fn keeping(
         &mut self,
         earlier: &mut Earlier,
-        room: &mut usize,
+        headroom: &mut usize,
         edit: &mut dyn FnMut(&mut Edit<'_>),
     ) {
         debug_assert!(self.names.is_none() && self.undo.is_none(), "the edit has not begun");
-        let undo = Undo::begin(earlier, room, self.collection);
+        let undo = Undo::begin(earlier, headroom, self.collection);
         let mut noting = Edit { undo, ..Edit::new(self.collection, self.layout, self.waste) };
         edit(&mut noting);
         noting.end_undo();
@@ -85,7 +85,7 @@ impl<'c> Edit<'c> {
 
     /// Takes a buffer back.
     pub fn keep(&mut self, mut buffer: Vec<u8>) {
-        if buffer.capacity() <= SPARE_MOST {
+        if buffer.capacity() <= MAX_SPARE {
             buffer.clear();
             self.waste.spare = buffer;
         }
@@ -103,7 +103,7 @@ impl<'c> Edit<'c> {
         if self.names.is_some() {
             self.touch(name_of(kind, item));
         }
-        self.before_change(|undo, _| undo.has_room());
+        self.before_change(|undo, _| undo.has_headroom());
         let bytes = match &mut self.collection.form {
             Form::Packed(bytes) => bytes,
             Form::Large(large) => {
@@ -162,9 +162,9 @@ impl<'c> Edit<'c> {
         removed
     }
 
-    /// Removes at most `most` fields of a hash that have ended at this time. Returns how many.
-    pub(in crate::store) fn expire(&mut self, now: WallTime, most: usize) -> usize {
-        let names = self.items().ended(now, most);
+    /// Removes at most `max` fields of a hash that have ended at this time. Returns how many.
+    pub(in crate::store) fn expire(&mut self, now: WallTime, max: usize) -> usize {
+        let names = self.items().ended(now, max);
         for name in &names {
             assert!(self.remove(name), "the field was just found");
         }
@@ -287,7 +287,7 @@ impl<'c> Edit<'c> {
         if !is_item(self.collection.kind, item) {
             return Err(Malformed);
         }
-        if (hashing == Hashing::Pieces || self.is_large_document(item)) && self.items().is_empty() {
+        if (hashing == Hashing::Chunks || self.is_large_document(item)) && self.items().is_empty() {
             self.set_document(item, hashing);
             return Ok(());
         }

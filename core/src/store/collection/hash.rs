@@ -26,7 +26,7 @@ pub struct Field<'a> {
 /// Bytes of a deadline.
 const DEADLINE: usize = 6;
 /// Most bytes of an item besides its name and value.
-const MOST_ADDED: usize = 5 + DEADLINE;
+const MAX_ADDED: usize = 5 + DEADLINE;
 
 impl<'a> Field<'a> {
     /// Reads an item.
@@ -68,7 +68,7 @@ impl<'a> Field<'a> {
     /// Appends the item of this field to `out`.
     #[inline(always)]
     pub fn put(&self, out: &mut Vec<u8>) {
-        out.reserve(MOST_ADDED + self.name.len() + self.value.len());
+        out.reserve(MAX_ADDED + self.name.len() + self.value.len());
         let mut number = (self.name.len() as u64) << 1 | u64::from(self.expires_at.is_some());
         while number >= 128 {
             out.push(128 | number as u8);

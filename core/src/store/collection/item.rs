@@ -7,7 +7,7 @@ use crate::store::Type;
 use crate::store::collection::name_of;
 
 /// The digits of the largest `u64`.
-const MOST_DIGITS: usize = 20;
+const MAX_DIGITS: usize = 20;
 
 /// The bytes of an item. Items compare as their bytes do.
 #[derive(Clone, Copy, Debug)]
@@ -15,15 +15,15 @@ pub(crate) enum Item<'a> {
     /// Bytes that a collection holds.
     Stored(&'a [u8]),
     /// A member of a set of [integers](super::integers). Its text begins at `start`.
-    Number { digits: [u8; MOST_DIGITS], start: u8 },
+    Number { digits: [u8; MAX_DIGITS], start: u8 },
 }
 
 impl Item<'_> {
     /// The decimal text of a number.
     #[inline]
     pub(super) fn of_number(mut number: u64) -> Self {
-        let mut digits = [0; MOST_DIGITS];
-        let mut start = MOST_DIGITS as u8;
+        let mut digits = [0; MAX_DIGITS];
+        let mut start = MAX_DIGITS as u8;
         for digit in digits.iter_mut().rev() {
             *digit = b'0' + (number % 10) as u8;
             number /= 10;

@@ -324,9 +324,9 @@ pub(super) struct Named {
 
 impl Named {
     fn new(kind: Type, layout: Layout) -> Self {
-        let room = larger(kind) * layout.page;
-        let items = ByHash::new(room);
-        let index = (kind == Type::SortedSet).then(|| Ordered::new(room));
+        let headroom = larger(kind) * layout.page;
+        let items = ByHash::new(headroom);
+        let index = (kind == Type::SortedSet).then(|| Ordered::new(headroom));
         Self { kind, layout, items, index, sum: 0 }
     }
 
@@ -418,8 +418,8 @@ impl Named {
     /// Adds an item to the index if it has an order.
     fn enlist(&mut self, order: Option<u64>, item: &[u8]) {
         let Some(order) = order else { return };
-        let room = larger(self.kind) * self.layout.page;
-        let index = self.index.get_or_insert_with(|| Ordered::new(room));
+        let headroom = larger(self.kind) * self.layout.page;
+        let index = self.index.get_or_insert_with(|| Ordered::new(headroom));
         let name = name_of(self.kind, item);
         let found = find(index, order, name);
         assert!(found.item.is_none(), "an item is in the index once");

@@ -37,9 +37,9 @@ impl Medium {
     /// collection grows before it is trimmed.
     pub(super) fn takes(&self, item: &[u8]) -> bool {
         let page = self.layout.page;
-        let most = if self.kind == Type::SortedSet { page / 32 } else { page / 8 };
+        let max = if self.kind == Type::SortedSet { page / 32 } else { page / 8 };
         let expires = self.kind == Type::Hash && order_of(self.kind, item).is_some();
-        self.items.len() <= most && self.items.bytes() + item.len() <= 4 * page && !expires
+        self.items.len() <= max && self.items.bytes() + item.len() <= 4 * page && !expires
     }
 
     /// Searches the item with this name. In a sorted set, the place is valid only if it exists.

@@ -64,7 +64,7 @@ use crate::store::{Pass, Type};
 use crate::time::WallTime;
 
 /// Bytes that an edit may add to packed items before their buffer has to grow.
-const DRAFT_ROOM: usize = 256;
+const DRAFT_HEADROOM: usize = 256;
 
 /// How collections are stored.
 #[derive(Clone, Copy, Debug)]
@@ -100,7 +100,7 @@ impl Collection {
     /// A copy of packed items for one edit, with room for most additions. A key keeps only a copy
     /// of the result.
     pub(super) fn draft(kind: Type, packed: &[u8]) -> Self {
-        let mut bytes = Vec::with_capacity(packed.len() + DRAFT_ROOM);
+        let mut bytes = Vec::with_capacity(packed.len() + DRAFT_HEADROOM);
         bytes.extend_from_slice(packed);
         Self::from_packed(kind, bytes)
     }

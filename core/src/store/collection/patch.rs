@@ -36,12 +36,12 @@ impl Comparison {
         old.kind == new.kind && has_items_in_trees(old) && has_items_in_trees(new)
     }
 
-    /// Appends the next body, of about the cost `most`. Returns its cost beside its bytes, and
+    /// Appends the next body, of about the cost `max`. Returns its cost beside its bytes, and
     /// whether it is the last.
     pub(in crate::store) fn put_body(
         &mut self,
         [old, new]: [&Collection; 2],
-        most: usize,
+        max: usize,
         out: &mut Vec<u8>,
     ) -> (usize, bool) {
         let (Form::Large(before), Form::Large(after)) = (&old.form, &new.form) else {
@@ -49,25 +49,20 @@ impl Comparison {
         };
         let cost = match (&*before.with_keys(), &*after.with_keys()) {
             (Large::List(old), Large::List(new)) => {
-                self.put_elements([old.items(), new.items()], most, out)
+                self.put_elements([old.items(), new.items()], max, out)
             }
             (Large::Named(before), Large::Named(after)) => {
-                self.put_named(new.kind, [before.items(), after.items()], most, out)
+                self.put_named(new.kind, [before.items(), after.items()], max, out)
             }
             (Large::Records(before), Large::Records(after)) => {
-                self.put_named(new.kind, [&before.items, &after.items], most, out)
+                self.put_named(new.kind, [&before.items, &after.items], max, out)
             }
             _ => unreachable!("both have one kind"),
         };
         (cost, self.ranks == [before.len(), after.len()])
     }
 
-    fn put_elements(
-        &mut self,
-        [old, new]: [&Sequence; 2],
-        most: usize,
-        out: &mut Vec<u8>,
-    ) -> usize {
+    fn put_elements(&mut self, [old, new]: [&Sequence; 2], max: usize, out: &mut Vec<u8>) -> usize {
         if self.ranks == self.ends {
             while self.skip(old.shared_from(new, self.ranks)) {}
             self.ends = old.next_shared(new, self.ranks);
@@ -79,7 +74,7 @@ impl Comparison {
         for (_, element) in new.walk(rank..end) {
             put_short(&mut elements, element);
             count += 1;
-            if elements.len() + count * ITEM_COST >= most {
+            if elements.len() + count * ITEM_COST >= max {
                 break;
             }
         }
@@ -94,13 +89,13 @@ impl Comparison {
         &mut self,
         kind: Type,
         [old, new]: [&Tree<S>; 2],
-        most: usize,
+        max: usize,
         out: &mut Vec<u8>,
     ) -> usize {
         let start = out.len();
         let mut cost = 0;
         let order = |(hash, item)| (hash, name_of(kind, item));
-        while self.ranks != [old.len(), new.len()] && out.len() - start + cost < most.max(1) {
+        while self.ranks != [old.len(), new.len()] && out.len() - start + cost < max.max(1) {
             while self.skip(old.shared_from(new, self.ranks)) {}
             let mut olds = old.walk(self.ranks[0]..old.len()).peekable();
             let mut news = new.walk(self.ranks[1]..new.len()).peekable();
@@ -122,7 +117,7 @@ impl Comparison {
                 };
                 put_change(out, is_put, bytes);
                 cost += ITEM_COST;
-                if out.len() - start + cost >= most {
+                if out.len() - start + cost >= max {
                     break;
                 }
             }

@@ -24,7 +24,7 @@ use crate::time::WallTime;
 ///
 /// A set of a few hundred integers holds no text. The first method that lends one of its items
 /// makes a copy as text, which lasts until the set changes and is not counted as its memory. The
-/// same holds for a large JSON document, whose text is in pieces.
+/// same holds for a large JSON document, whose text is in chunks.
 #[derive(Clone, Copy, Debug)]
 pub struct Items<'a> {
     kind: Type,
@@ -162,7 +162,7 @@ impl<'a> Items<'a> {
         self.tree().map_or_else(small, DocumentText::Large)
     }
 
-    /// The pieces of a large document.
+    /// The chunks of a large document.
     #[inline]
     pub(in crate::store) fn tree(self) -> Option<&'a Tree> {
         if let Form::Large(Large::Document(it)) = self.form { Some(&it.tree) } else { None }
@@ -333,15 +333,15 @@ impl<'a> Items<'a> {
         }
     }
 
-    /// The names of at most `most` fields of a hash that have ended at this time.
-    pub(in crate::store) fn ended(self, now: WallTime, most: usize) -> Vec<Vec<u8>> {
+    /// The names of at most `max` fields of a hash that have ended at this time.
+    pub(in crate::store) fn ended(self, now: WallTime, max: usize) -> Vec<Vec<u8>> {
         match self.form {
             Form::Packed(bytes) => {
                 let fields = packed::fields(bytes).map(|(_, item)| Field::of(item));
                 let ended = fields.filter(|field| field.has_ended(now));
-                ended.take(most).map(|field| field.name.to_vec()).collect()
+                ended.take(max).map(|field| field.name.to_vec()).collect()
             }
-            Form::Large(large) => large.first_names(self.len_ended(now).min(most)),
+            Form::Large(large) => large.first_names(self.len_ended(now).min(max)),
         }
     }
 

@@ -53,21 +53,21 @@ impl Earlier {
 pub(super) struct Undo<'c> {
     earlier: &'c mut Earlier,
     /// The bytes that further patches may have. Each item counts [`ITEM_COST`] more.
-    room: &'c mut usize,
+    headroom: &'c mut usize,
 }
 
 impl<'c> Undo<'c> {
     /// `None` unless the clone has the very pages of the collection that is about to change.
     pub(super) fn begin(
         earlier: &'c mut Earlier,
-        room: &'c mut usize,
+        headroom: &'c mut usize,
         present: &Collection,
     ) -> Option<Self> {
         match (&earlier.clone.form, &present.form) {
             (Form::Large(clone), Form::Large(large)) if clone.is_clone_of(large) => {
                 earlier.clone = Collection::new(present.kind);
                 earlier.patches.reserve(USUAL_BYTES);
-                Some(Self { earlier, room })
+                Some(Self { earlier, headroom })
             }
             _ => None,
         }
@@ -79,8 +79,8 @@ impl<'c> Undo<'c> {
     }
 
     /// Whether another patch may be noted.
-    pub(super) fn has_room(&self) -> bool {
-        *self.room > 0
+    pub(super) fn has_headroom(&self) -> bool {
+        *self.headroom > 0
     }
 
     /// Notes that an item is about to be added, or to replace an `old` one with its name.
@@ -92,7 +92,7 @@ impl<'c> Undo<'c> {
     /// Notes that the item with this name is about to go. Returns false if it cannot.
     pub(super) fn note_removal(&mut self, items: Items<'_>, name: &[u8]) -> bool {
         let Some(old) = items.find(name) else { return true };
-        let fits = self.has_room_for([old]);
+        let fits = self.has_headroom_for([old]);
         if fits {
             self.note(1, |patch| put_change(patch, true, old));
         }
@@ -111,7 +111,7 @@ impl<'c> Undo<'c> {
         let old = items.range(ranks.clone());
         // If elements move within a list, up to half of it is hashed again.
         let is_slow = is_list && ranks.len() != added && 0 < ranks.start && ranks.end < items.len();
-        if is_slow || !self.has_room_for(old.clone()) {
+        if is_slow || !self.has_headroom_for(old.clone()) {
             return false;
         }
         self.note(ranks.len().max(added), |patch| {
@@ -125,9 +125,9 @@ impl<'c> Undo<'c> {
         true
     }
 
-    fn has_room_for<'i>(&self, items: impl IntoIterator<Item = &'i [u8]>) -> bool {
+    fn has_headroom_for<'i>(&self, items: impl IntoIterator<Item = &'i [u8]>) -> bool {
         let mut costs = items.into_iter().map(|item| item.len() + ITEM_COST);
-        self.has_room() && costs.try_fold(*self.room, usize::checked_sub).is_some()
+        self.has_headroom() && costs.try_fold(*self.headroom, usize::checked_sub).is_some()
     }
 
     /// Appends a patch that changes this many items.
@@ -136,6 +136,6 @@ impl<'c> Undo<'c> {
         let start = patches.len();
         write(patches);
         patches.extend_from_slice(&start.to_le_bytes());
-        *self.room = self.room.saturating_sub(patches.len() - start + items * ITEM_COST);
+        *self.headroom = self.headroom.saturating_sub(patches.len() - start + items * ITEM_COST);
     }
 }

@@ -99,8 +99,8 @@ impl Progress {
         *self = Self::Starved { bytes_a_key: (bytes as u64).div_ceil(seen.max(1)) };
     }
 
-    /// Whether it has starved, and is likely to fit into `room` bytes now.
-    pub(super) fn may_resume(&self, room: u64, keys: u64) -> bool {
-        matches!(self, Self::Starved { bytes_a_key } if bytes_a_key.saturating_mul(keys) < room)
+    /// Whether it has starved, and is likely to fit into `headroom` bytes now.
+    pub(super) fn may_resume(&self, headroom: u64, keys: u64) -> bool {
+        matches!(self, Self::Starved { bytes_a_key } if bytes_a_key.saturating_mul(keys) < headroom)
     }
 }

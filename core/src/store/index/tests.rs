@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::index::{Catalog, IndexState, StoredDefinition, Upkeep};
 use crate::store::{Content, DocumentText, Field, Hashing, Rollback, Store, Type, Version};
 use crate::time::WallTime;
@@ -39,20 +39,20 @@ fn set_field(name: &str, field: Field<'_>, store: &mut Store, version: Version) 
 }
 
 /// Changes a key in any of the ways that a store has.
-fn change(name: &str, chance: &mut Chance, store: &mut Store, version: Version) {
-    let deadline = chance.chance(1, 3).then(|| WallTime(version.0 + chance.up_to(50)));
-    let value = ["1", "-2.5", "red, green", "a long walk in the rain"][chance.up_to(3) as usize];
-    match chance.up_to(7) {
+fn change(name: &str, rng: &mut Rng, store: &mut Store, version: Version) {
+    let deadline = rng.chance(1, 3).then(|| WallTime(version.0 + rng.up_to(50)));
+    let value = ["1", "-2.5", "red, green", "a long walk in the rain"][rng.up_to(3) as usize];
+    match rng.up_to(7) {
         0 => _ = store.remove(key(name), version),
         1 => store.set(key(name), b"text", deadline, version),
         2 => _ = store.set_expiry(key(name), deadline, version),
         3 => {
-            let text = format!("{{\"n\":{}}}", chance.up_to(9));
-            let text = (DocumentText::Small(text.as_bytes()), Hashing::Pieces);
+            let text = format!("{{\"n\":{}}}", rng.up_to(9));
+            let text = (DocumentText::Small(text.as_bytes()), Hashing::Chunks);
             store.set_document(key(name), text, deadline, version);
         }
         _ => {
-            let field = [b"t", b"n", b"w"][chance.up_to(2) as usize];
+            let field = [b"t", b"n", b"w"][rng.up_to(2) as usize];
             let field = Field { name: field, value: value.as_bytes(), expires_at: deadline };
             set_field(name, field, store, version);
         }
@@ -62,28 +62,28 @@ fn change(name: &str, chance: &mut Chance, store: &mut Store, version: Version) 
 #[test]
 fn a_drained_index_equals_a_fresh_one() {
     for seed in 0..20 {
-        let chance = &mut Chance::new(Seed::from_number(seed), 0);
+        let rng = &mut Rng::new(Seed::from_number(seed), 0);
         // Some hashes are packed, and some share their pages with the index.
         let store = &mut Store::with_layout(seed, 24, 64);
         let mut audited = 0;
         for version in (1..600).map(Version) {
-            let name = &format!("{}{}", ["a", "b"][chance.up_to(1) as usize], chance.up_to(40));
-            match chance.up_to(99) {
+            let name = &format!("{}{}", ["a", "b"][rng.up_to(1) as usize], rng.up_to(40));
+            match rng.up_to(99) {
                 0 => store.flush(None, WallTime(version.0), version),
                 1 => store.clear(None, version),
                 2 => store.swap(Keyspace(0), Keyspace(1), version),
-                3..=6 => define(&DEFINITIONS[..=chance.up_to(1) as usize], store, version),
+                3..=6 => define(&DEFINITIONS[..=rng.up_to(1) as usize], store, version),
                 7..=11 => _ = store.expire(WallTime(version.0), 3, version),
                 12..=19 => {
                     store.open_journal(version);
                     store.save(key(name));
-                    change(name, chance, store, version);
+                    change(name, rng, store, version);
                     store.undo_journal(Rollback::Exact);
                     store.close_journal().for_each(drop);
                 }
-                _ => change(name, chance, store, version),
+                _ => change(name, rng, store, version),
             }
-            for _ in 0..chance.up_to(3) {
+            for _ in 0..rng.up_to(3) {
                 store.keep_indexes(SLOWLY);
             }
             audited += store.audit_indexes().unwrap_or_else(|why| panic!("seed {seed}: {why}"));

@@ -126,11 +126,11 @@ impl Store {
         }
     }
 
-    /// Begins the starved indexes again that are likely to fit into `room` bytes.
-    pub(crate) fn resume_indexes(&mut self, room: u64) {
+    /// Begins the starved indexes again that are likely to fit into `headroom` bytes.
+    pub(crate) fn resume_indexes(&mut self, headroom: u64) {
         let mut all = core::mem::take(&mut self.indexes.all);
         let keys = self.len(INDEXED_KEYSPACE);
-        for index in all.iter_mut().filter(|index| index.progress.may_resume(room, keys)) {
+        for index in all.iter_mut().filter(|index| index.progress.may_resume(headroom, keys)) {
             index.progress = Progress::begin();
             index.changed = self.changes.last();
         }
@@ -139,7 +139,7 @@ impl Store {
         for keyspace in self.indexes.ordered.iter() {
             let keys = self.len(keyspace);
             let names = self.watch_mut(keyspace).and_then(|watch| watch.names.as_mut());
-            if let Some(names) = names.filter(|names| names.progress.may_resume(room, keys)) {
+            if let Some(names) = names.filter(|names| names.progress.may_resume(headroom, keys)) {
                 names.progress = Progress::begin();
             }
         }

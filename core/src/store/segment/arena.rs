@@ -7,7 +7,7 @@ use crate::store::record::Header;
 use crate::store::segment::Segment;
 
 /// The least number of bytes that an arena grows by.
-const GROWTH_LEAST: usize = 256;
+const MIN_GROWTH: usize = 256;
 /// An arena has this many sizes between a power of two and the next one. Each byte is copied about
 /// as many times while a segment fills. Allocators have the same sizes, and would leave the rest of
 /// a larger one unused.
@@ -73,5 +73,5 @@ impl Segment {
 
 /// The size of an arena that has room for `need` bytes.
 pub(super) fn arena_size(need: usize) -> usize {
-    need.next_multiple_of((need.next_power_of_two() / 2 / SIZES).max(GROWTH_LEAST))
+    need.next_multiple_of((need.next_power_of_two() / 2 / SIZES).max(MIN_GROWTH))
 }

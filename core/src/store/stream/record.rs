@@ -40,8 +40,8 @@ const TIME: u8 = LONG + 6;
 const TIMES: u8 = 4;
 const TIME_BITS: u32 = 40;
 /// The least numbers with two bytes, and with more.
-const LEAST_OF_TWO: u64 = (TWO_BYTES - ENTRIES) as u64;
-const LEAST_LONG: u64 = LEAST_OF_TWO + (LONG - TWO_BYTES) as u64 * 256;
+const MIN_OF_TWO: u64 = (TWO_BYTES - ENTRIES) as u64;
+const MIN_LONG: u64 = MIN_OF_TWO + (LONG - TWO_BYTES) as u64 * 256;
 
 /// Most digits of a word that is stored as a number.
 const DIGITS: usize = 18;
@@ -165,10 +165,10 @@ impl Record {
     }
 
     pub(super) fn number(self, number: u64) -> Self {
-        if number < LEAST_OF_TWO {
+        if number < MIN_OF_TWO {
             self.byte(ENTRIES + number as u8)
-        } else if number < LEAST_LONG {
-            let above = number - LEAST_OF_TWO;
+        } else if number < MIN_LONG {
+            let above = number - MIN_OF_TWO;
             self.rest(&[TWO_BYTES + (above >> 8) as u8, above as u8])
         } else if (1..=TIMES.into()).contains(&(number >> TIME_BITS)) {
             self.byte(TIME - 1 + (number >> TIME_BITS) as u8).rest(&number.to_be_bytes()[3..])
@@ -230,7 +230,7 @@ impl Parts<'_> {
             ..ENTRIES => None,
             first @ ENTRIES..TWO_BYTES => Some((first - ENTRIES).into()),
             first @ TWO_BYTES..LONG => {
-                Some(LEAST_OF_TWO + (u64::from(first - TWO_BYTES) << 8 | u64::from(self.byte()?)))
+                Some(MIN_OF_TWO + (u64::from(first - TWO_BYTES) << 8 | u64::from(self.byte()?)))
             }
             first => {
                 let (highest, len) = match first.checked_sub(TIME) {

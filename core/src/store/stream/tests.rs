@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::record::Record;
 use super::*;
 use crate::ids::{Key, Keyspace};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::{Store, Type, Version};
 
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"s" };
@@ -51,12 +51,12 @@ fn words_read_back_as_they_were_written() {
 
 #[test]
 fn any_bytes_are_a_record_or_none() {
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     let bytes = [0, 0, 1, 2, 3, 4, 5, 6, 192, 240, 242, 249, 255];
     let mut sound = 0;
     for _ in 0..50_000 {
-        let len = chance.up_to(12);
-        let record: Vec<u8> = (0..len).map(|_| bytes[chance.up_to(12) as usize]).collect();
+        let len = rng.up_to(12);
+        let record: Vec<u8> = (0..len).map(|_| bytes[rng.up_to(12) as usize]).collect();
         if is_record(&record) {
             assert!(name_of(&record).is_some_and(|name| record.starts_with(name)));
             sound += 1;
@@ -70,17 +70,17 @@ fn any_bytes_are_a_record_or_none() {
 fn entries_keep_their_fields_in_any_layout() {
     for (packed, page) in [(0, 96), (1024, 4096)] {
         let [mut store, mut copy] = [page, 2 * page].map(|it| Store::with_layout(1, packed, it));
-        let mut chance = Chance::new(Seed::from_number(2), 0);
+        let mut rng = Rng::new(Seed::from_number(2), 0);
         let mut model = BTreeMap::new();
         for round in 1..600 {
             let baseline = store.baseline(KEY);
             let id = StreamId::new(round * 700, round % 300);
             let pair = [
-                format!("f{}", round / 9 + chance.up_to(40)),
+                format!("f{}", round / 9 + rng.up_to(40)),
                 format!("{round}{}", ["", "x"][round as usize % 2]),
             ];
             let pair = pair.map(alloc::string::String::into_bytes);
-            let trimmed = if chance.chance(1, 30) { model.len() / 2 } else { 0 };
+            let trimmed = if rng.chance(1, 30) { model.len() / 2 } else { 0 };
             edit(&mut store, |stream| {
                 stream.add(id, core::iter::once(pair.each_ref().map(Vec::as_slice)));
                 stream.trim(trimmed);
@@ -124,20 +124,20 @@ fn a_group_takes_all_its_records_along() {
 #[test]
 fn a_journal_undoes_the_changes_of_all_records() {
     let mut store = Store::with_layout(1, 0, 512);
-    let mut chance = Chance::new(Seed::from_number(3), 0);
+    let mut rng = Rng::new(Seed::from_number(3), 0);
     let records = |store: &Store| {
         let items = store.get(KEY).and_then(|it| it.items(Type::Stream).ok()).expect("a stream");
         items.iter().map(<[u8]>::to_vec).collect::<Vec<_>>()
     };
     let mut change = |it: &mut StreamEdit<'_, '_>| {
         let last = it.stream().head().last_id.millis;
-        let name = [chance.up_to(2) as u8];
-        let id = StreamId::new(last.saturating_sub(chance.up_to(5)), 0);
+        let name = [rng.up_to(2) as u8];
+        let id = StreamId::new(last.saturating_sub(rng.up_to(5)), 0);
         let now = WallTime(last);
         let group = it.stream().group(&name);
         let consumer = group.and_then(|group| it.stream().consumer(group, b"c"));
-        match (chance.up_to(19), group, consumer) {
-            (0, ..) => it.trim(it.stream().len().min(chance.up_to(12) as usize)),
+        match (rng.up_to(19), group, consumer) {
+            (0, ..) => it.trim(it.stream().len().min(rng.up_to(12) as usize)),
             (1, ..) => _ = it.remove(id),
             (2, None, _) => _ = it.add_group(&name, id, None),
             (2, Some(group), _) => it.remove_group(&name, group),

@@ -21,7 +21,7 @@ pub(super) const OVERHEAD: usize = size_of::<Block>() + 2 * size_of::<usize>();
 
 const WORD: usize = 8;
 /// The most words of a sparse block. With more, it would be much slower to read than a dense one.
-const SPARSE_MOST: usize = 256;
+const MAX_SPARSE: usize = 256;
 
 /// A word of a sparse block, after its place in the block (2 bytes).
 type PlacedWord = [u8; 2 + WORD];
@@ -85,7 +85,7 @@ impl Block {
     }
 
     /// The contiguous bytes from `from` on. `Err` is the number of zeros that are left out there.
-    pub(super) fn piece(&self, from: usize) -> Result<&[u8], usize> {
+    pub(super) fn chunk(&self, from: usize) -> Result<&[u8], usize> {
         if !self.is_sparse {
             return Ok(&self.bytes[from..]);
         }
@@ -120,8 +120,8 @@ impl Block {
         );
         if end > self.bytes.capacity() {
             // A block that grows a little may grow again. Its capacity never exceeds a full block.
-            let most = (2 * self.bytes.capacity()).clamp(end, BLOCK);
-            self.bytes.reserve_exact(most - self.bytes.len());
+            let max = (2 * self.bytes.capacity()).clamp(end, BLOCK);
+            self.bytes.reserve_exact(max - self.bytes.len());
         }
         let within = bytes.len().min(self.bytes.len() - from);
         self.bytes[from..from + within].copy_from_slice(&bytes[..within]);
@@ -138,9 +138,9 @@ impl Block {
         let is_set = |word: &[u8; WORD]| u64::from_ne_bytes(*word) != 0;
         let mut count = 0;
         // Within a part, the count gets vector instructions.
-        for part in words.chunks(SPARSE_MOST + 1) {
+        for part in words.chunks(MAX_SPARSE + 1) {
             count += part.iter().filter(|word| is_set(word)).count();
-            if count > SPARSE_MOST {
+            if count > MAX_SPARSE {
                 return None;
             }
         }

@@ -29,7 +29,7 @@ pub enum Text<'a> {
 
 impl<'a> Text<'a> {
     /// Strings up to this length are contiguous.
-    pub(crate) const WHOLE_MOST: usize = BLOCK;
+    pub(crate) const MAX_WHOLE: usize = BLOCK;
 
     /// The number of bytes.
     pub fn len(self) -> usize {
@@ -52,48 +52,48 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// The bytes, in contiguous pieces.
-    pub fn pieces(self) -> impl Iterator<Item = &'a [u8]> {
+    /// The bytes, in contiguous chunks.
+    pub fn chunks(self) -> impl Iterator<Item = &'a [u8]> {
         self.range(0, self.len())
     }
 
-    /// The bytes from `start` up to `end`, in contiguous pieces.
+    /// The bytes from `start` up to `end`, in contiguous chunks.
     pub fn range(self, start: usize, end: usize) -> impl Iterator<Item = &'a [u8]> {
         let mut start = start;
         let end = end.min(self.len());
         core::iter::from_fn(move || {
-            let piece = (start < end).then(|| self.piece(start, end))?;
-            start += piece.len();
-            Some(piece)
+            let chunk = (start < end).then(|| self.chunk(start, end))?;
+            start += chunk.len();
+            Some(chunk)
         })
     }
 
-    /// Like [`Text::range`], with the place of each piece.
+    /// Like [`Text::range`], with the place of each chunk.
     pub(crate) fn placed(
         self,
         start: usize,
         end: usize,
     ) -> impl Iterator<Item = (usize, &'a [u8])> {
-        self.range(start, end).scan(start, |next, piece| {
-            *next += piece.len();
-            Some((*next - piece.len(), piece))
+        self.range(start, end).scan(start, |next, chunk| {
+            *next += chunk.len();
+            Some((*next - chunk.len(), chunk))
         })
     }
 
     /// The same, without the zeros that take no memory.
     pub(crate) fn runs(self, start: usize, end: usize) -> impl Iterator<Item = (usize, &'a [u8])> {
-        self.placed(start, end).filter(|(_, piece)| piece.as_ptr() != ZEROS.as_ptr())
+        self.placed(start, end).filter(|(_, chunk)| chunk.as_ptr() != ZEROS.as_ptr())
     }
 
     /// The byte at a place; 0 beyond the end.
     pub(crate) fn byte(self, at: usize) -> u8 {
-        if at < self.len() { self.piece(at, at + 1)[0] } else { 0 }
+        if at < self.len() { self.chunk(at, at + 1)[0] } else { 0 }
     }
 
     /// A contiguous copy.
     pub fn to_vec(self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.len());
-        self.pieces().for_each(|piece| bytes.extend_from_slice(piece));
+        self.chunks().for_each(|chunk| bytes.extend_from_slice(chunk));
         bytes
     }
 
@@ -110,16 +110,16 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// The longest contiguous piece that begins at `start` and does not exceed `end`.
-    fn piece(self, start: usize, end: usize) -> &'a [u8] {
+    /// The longest contiguous chunk that begins at `start` and does not exceed `end`.
+    fn chunk(self, start: usize, end: usize) -> &'a [u8] {
         match self {
             Self::Whole(bytes) => &bytes[start..end],
             Self::Blocks(blocks) => {
                 let block = &blocks.list[start / BLOCK];
                 let from = start % BLOCK;
-                let piece = block.as_ref().map_or(Err(BLOCK - from), |block| block.piece(from));
-                let piece = piece.unwrap_or_else(|zeros| &ZEROS[..zeros]);
-                &piece[..piece.len().min(end - start)]
+                let chunk = block.as_ref().map_or(Err(BLOCK - from), |block| block.chunk(from));
+                let chunk = chunk.unwrap_or_else(|zeros| &ZEROS[..zeros]);
+                &chunk[..chunk.len().min(end - start)]
             }
         }
     }
@@ -128,16 +128,16 @@ impl<'a> Text<'a> {
 impl PartialEq for Text<'_> {
     fn eq(&self, other: &Self) -> bool {
         let mut end = 0;
-        let is_there = |mut piece: &[u8]| {
+        let is_there = |mut chunk: &[u8]| {
             let start = end;
-            end += piece.len();
+            end += chunk.len();
             other.range(start, end).all(|part| {
-                let (same, rest) = piece.split_at(part.len());
-                piece = rest;
+                let (same, rest) = chunk.split_at(part.len());
+                chunk = rest;
                 same == part
             })
         };
-        self.len() == other.len() && self.pieces().all(is_there)
+        self.len() == other.len() && self.chunks().all(is_there)
     }
 }
 
@@ -156,8 +156,8 @@ impl Ord for Text<'_> {
         let mut start = 0;
         let common = self.len().min(other.len());
         while start < common {
-            let theirs = other.piece(start, common);
-            let own = self.piece(start, start + theirs.len());
+            let theirs = other.chunk(start, common);
+            let own = self.chunk(start, start + theirs.len());
             match own.cmp(&theirs[..own.len()]) {
                 Ordering::Equal => start += own.len(),
                 order => return order,
@@ -299,10 +299,10 @@ impl Blocks {
         }
         self.list.reserve_exact(count - self.list.len());
         self.list.resize(count, None);
-        for (block, piece) in self.list.iter_mut().zip(bytes.chunks(BLOCK)) {
+        for (block, chunk) in self.list.iter_mut().zip(bytes.chunks(BLOCK)) {
             match block.as_mut().and_then(Arc::get_mut) {
-                Some(block) => block.replace(piece),
-                None => *block = Some(Arc::new(Block::new(piece))),
+                Some(block) => block.replace(chunk),
+                None => *block = Some(Arc::new(Block::new(chunk))),
             }
         }
         self.len = bytes.len();
@@ -319,13 +319,13 @@ impl Blocks {
         while !rest.is_empty() {
             let number = end / BLOCK;
             let from = end % BLOCK;
-            let (piece, later) = rest.split_at(rest.len().min(BLOCK - from));
+            let (chunk, later) = rest.split_at(rest.len().min(BLOCK - from));
             if number < self.list.len() {
-                self.edit(number, |block| block.write(from, piece));
+                self.edit(number, |block| block.write(from, chunk));
             } else {
-                self.set(number, Some(Block::new(piece)));
+                self.set(number, Some(Block::new(chunk)));
             }
-            end += piece.len();
+            end += chunk.len();
             rest = later;
         }
         self.len = self.len.max(end);
@@ -403,21 +403,21 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::rng::{Chance, Seed};
+    use crate::rng::{Rng, Seed};
 
     #[test]
     fn blocks_behave_like_a_vector() {
-        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let mut rng = Rng::new(Seed::from_number(1), 0);
         let mut blocks = Blocks::default();
         let mut model = Vec::new();
         let mut held: Vec<(Blocks, Vec<u8>)> = Vec::new();
         for step in 0..600_u32 {
-            let bytes = vec![step as u8; chance.up_to(3 * BLOCK as u64) as usize];
-            if chance.chance(1, 6) {
+            let bytes = vec![step as u8; rng.up_to(3 * BLOCK as u64) as usize];
+            if rng.chance(1, 6) {
                 blocks.replace(Text::Whole(&bytes));
                 model = bytes;
             } else {
-                let at = chance.up_to(5 * BLOCK as u64) as usize;
+                let at = rng.up_to(5 * BLOCK as u64) as usize;
                 if !bytes.is_empty() {
                     model.resize(model.len().max(at + bytes.len()), 0);
                     model[at..at + bytes.len()].copy_from_slice(&bytes);
@@ -426,11 +426,11 @@ mod tests {
             }
             blocks.check();
             assert_eq!(blocks.text(), Text::Whole(&model));
-            let from = chance.up_to(model.len() as u64) as usize;
+            let from = rng.up_to(model.len() as u64) as usize;
             let to = model.len();
             let range: Vec<u8> = blocks.text().range(from, to).flatten().copied().collect();
             assert_eq!(range, model[from..]);
-            if chance.chance(1, 10) {
+            if rng.chance(1, 10) {
                 held.push((blocks.clone(), model.clone()));
             }
         }

@@ -26,6 +26,6 @@ struct BlockAt {
 
 impl AsRef<[u8]> for BlockAt {
     fn as_ref(&self) -> &[u8] {
-        self.blocks.text().piece(self.start, self.blocks.len)
+        self.blocks.text().chunk(self.start, self.blocks.len)
     }
 }

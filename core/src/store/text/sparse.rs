@@ -28,7 +28,7 @@ use crate::time::WallTime;
 /// Bytes before the content of an encoded block.
 const HEAD: usize = 7;
 /// The blocks of the longest string.
-const BLOCKS_MOST: usize = (512 << 20) / BLOCK;
+const MAX_BLOCKS: usize = (512 << 20) / BLOCK;
 
 impl Store {
     /// Overwrites parts of a string that exists, each from its place on, as one change. A long
@@ -116,15 +116,15 @@ impl Blocks {
         self.encoded(None, 0).map(|(_, _, content)| HEAD + content.len()).sum()
     }
 
-    /// Appends at most `most` bytes of the encoded blocks, from an offset within a block on.
+    /// Appends at most `max` bytes of the encoded blocks, from an offset within a block on.
     pub(in crate::store) fn read(
         &self,
         number: &mut usize,
         offset: &mut usize,
-        most: usize,
+        max: usize,
         out: &mut Vec<u8>,
     ) {
-        let end = out.len() + most;
+        let end = out.len() + max;
         for (current, head, content) in self.encoded(None, *number) {
             let start = out.len();
             out.extend_from_slice(&head[HEAD.min(*offset)..]);
@@ -140,14 +140,14 @@ impl Blocks {
         }
     }
 
-    /// Appends a record of about the cost `most`. It has the blocks from the byte `from` on that a
+    /// Appends a record of about the cost `max`. It has the blocks from the byte `from` on that a
     /// store with the string `old` lacks.
     pub(in crate::store) fn export(
         &self,
         old: Option<&Self>,
         (key, expires_at): (Key<'_>, Option<WallTime>),
         from: usize,
-        most: usize,
+        max: usize,
         out: &mut Vec<u8>,
     ) -> Exported {
         let record = Record::begin(key, Part::Blocks, Type::String, out);
@@ -159,7 +159,7 @@ impl Blocks {
             // The receiver hashes the whole block, however short it is here.
             next = (number + 1) * BLOCK;
             cost += content.len().max(BLOCK / 8);
-            if cost >= most {
+            if cost >= max {
                 break;
             }
         }
@@ -180,7 +180,7 @@ impl Blocks {
             let is_sparse = reader.u8()? != 0;
             let mut block = Block::load(is_sparse, reader.rest())?;
             let end = number * BLOCK + block.len();
-            if number >= BLOCKS_MOST || block.len() < BLOCK && end < self.len {
+            if number >= MAX_BLOCKS || block.len() < BLOCK && end < self.len {
                 return Err(Malformed);
             }
             if end.max(self.len) <= BLOCK {
@@ -251,7 +251,7 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::rng::{Chance, Seed};
+    use crate::rng::{Rng, Seed};
 
     const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"k" };
     const DEADLINE: Option<WallTime> = Some(WallTime(9));
@@ -279,12 +279,12 @@ mod tests {
     }
 
     /// The store after a resharding, and the bytes of its records.
-    fn resharded(store: &Store, most: usize) -> (Store, usize) {
+    fn resharded(store: &Store, max: usize) -> (Store, usize) {
         let mut copy = Store::new(1);
         let mut records = Vec::new();
         let mut next = Some(0);
         while let Some(from) = next {
-            next = store.export(KEY, from, most, &mut records).rest;
+            next = store.export(KEY, from, max, &mut records).rest;
         }
         copy.import(&records, VERSION).expect("the records are well formed");
         (copy, records.len())
@@ -292,26 +292,26 @@ mod tests {
 
     #[test]
     fn a_sparse_string_has_the_bytes_and_the_digest_of_a_dense_one() {
-        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let mut rng = Rng::new(Seed::from_number(1), 0);
         let [mut sparse, mut dense, mut patched] = [(); 3].map(|()| with_empty_string());
         for round in 0..300 {
             let old = sparse.baseline(KEY).expect("it exists");
             let before = dense.part([KEY].into_iter());
-            let at = chance.up_to(round * 1_000) as usize / [1, BLOCK][round as usize % 2];
+            let at = rng.up_to(round * 1_000) as usize / [1, BLOCK][round as usize % 2];
             let at = at * [1, BLOCK][round as usize % 2];
-            let len = [1, 1, 9, 3_000, BLOCK][chance.up_to(4) as usize];
-            let part = vec![[0, round as u8][chance.up_to(1) as usize]; len];
+            let len = [1, 1, 9, 3_000, BLOCK][rng.up_to(4) as usize];
+            let part = vec![[0, round as u8][rng.up_to(1) as usize]; len];
             dense.splice(KEY, at, &part, DEADLINE, VERSION);
             sparse.splice_sparse(KEY, &[(at, part)], VERSION);
-            let most = [100, 5_000, 1 << 20][round as usize % 3];
+            let max = [100, 5_000, 1 << 20][round as usize % 3];
             if let Ok(mut patch) = sparse.patch_since(KEY, old) {
                 let mut records = Vec::new();
-                while !patch.export(KEY, most, &mut records).1 {}
+                while !patch.export(KEY, max, &mut records).1 {}
                 patched.import(&records, VERSION).expect("the records are well formed");
             } else {
-                patched = resharded(&sparse, most).0;
+                patched = resharded(&sparse, max).0;
             }
-            let copies = [reloaded(&mut sparse, most).0, resharded(&sparse, most).0];
+            let copies = [reloaded(&mut sparse, max).0, resharded(&sparse, max).0];
             for store in copies.iter().chain([&sparse, &patched]) {
                 store.check();
                 assert!(store.get(KEY) == dense.get(KEY), "the bytes differ in round {round}");
@@ -355,7 +355,7 @@ mod tests {
             (3, 1, word(3)),
             (3, 1, word(BLOCK as u16)),
             (3, 1, [word(8), word(8)].concat()),
-            (BLOCKS_MOST as u16, 1, word(8)),
+            (MAX_BLOCKS as u16, 1, word(8)),
         ] {
             let length = (3 + content.len() as u32).to_le_bytes();
             let encoded = [&length[..], &number.to_le_bytes(), &[is_sparse], &content].concat();

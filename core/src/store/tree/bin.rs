@@ -33,9 +33,9 @@ impl Bin {
         self.unkeyed.is_empty() && self.keyed.is_empty() && self.hashed.is_empty()
     }
 
-    /// Frees at most `most` pages. Pages that are still shared stay, but they count as well.
-    pub(in crate::store) fn free(&mut self, most: usize) {
-        for _ in 0..most {
+    /// Frees at most `max` pages. Pages that are still shared stay, but they count as well.
+    pub(in crate::store) fn free(&mut self, max: usize) {
+        for _ in 0..max {
             let freed = free_one(&mut self.unkeyed)
                 || free_one(&mut self.keyed)
                 || free_one(&mut self.hashed);

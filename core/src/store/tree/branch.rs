@@ -59,56 +59,56 @@ impl<S: Slot> Branch<S> {
     }
 
     /// Inserts an item where the first of `steps` leads to.
-    pub(super) fn insert(&mut self, steps: &[u16], key: u64, item: &[u8], room: usize) {
+    pub(super) fn insert(&mut self, steps: &[u16], key: u64, item: &[u8], headroom: usize) {
         let (at, steps) = next(steps);
         if let Page::Leaf(leaf) = &*self.children[at].page
-            && !leaf.takes(item.len(), room)
+            && !leaf.takes(item.len(), headroom)
         {
             let within = next(steps).0;
             // Items that arrive in order leave full leaves behind.
             let first = at == 0 && within == 0;
             let last = at + 1 == self.children.len() && within == leaf.len();
-            if first || last || !leaf.shares(item.len(), room) {
-                return self.insert_leaf(at, within, Leaf::one(key, item), room);
+            if first || last || !leaf.shares(item.len(), headroom) {
+                return self.insert_leaf(at, within, Leaf::one(key, item), headroom);
             }
         }
-        self.edit(at, |page| page.insert(steps, key, item, room));
-        self.split_if_full(at, room);
+        self.edit(at, |page| page.insert(steps, key, item, headroom));
+        self.split_if_full(at, headroom);
     }
 
     /// Inserts a leaf at a place within a child, which is a leaf too.
-    fn insert_leaf(&mut self, mut at: usize, within: usize, leaf: Leaf<S>, room: usize) {
+    fn insert_leaf(&mut self, mut at: usize, within: usize, leaf: Leaf<S>, headroom: usize) {
         let len = self.children[at].len;
         if 0 < within && within < len {
-            let tail = self.edit(at, |page| page.cut(within..len, room));
+            let tail = self.edit(at, |page| page.cut(within..len, headroom));
             self.put(at + 1, Arc::new(tail));
         }
         at += within.min(1);
         self.put(at, Arc::new(Page::Leaf(leaf)));
-        self.join_around(at + 1, room);
-        self.join_around(at, room);
-        self.join_around(at.saturating_sub(1), room);
+        self.join_around(at + 1, headroom);
+        self.join_around(at, headroom);
+        self.join_around(at.saturating_sub(1), headroom);
     }
 
-    pub(super) fn replace(&mut self, steps: &[u16], item: &[u8], room: usize) {
+    pub(super) fn replace(&mut self, steps: &[u16], item: &[u8], headroom: usize) {
         let (at, steps) = next(steps);
-        self.edit(at, |page| page.replace(steps, item, room));
-        self.split_if_full(at, room);
-        self.join_around(at, room);
+        self.edit(at, |page| page.replace(steps, item, headroom));
+        self.split_if_full(at, headroom);
+        self.join_around(at, headroom);
     }
 
-    pub(super) fn remove(&mut self, steps: &[u16], room: usize) {
+    pub(super) fn remove(&mut self, steps: &[u16], headroom: usize) {
         let (at, steps) = next(steps);
         if self.children[at].len == 1 {
             self.take(at);
         } else {
-            self.edit(at, |page| page.remove(steps, room));
+            self.edit(at, |page| page.remove(steps, headroom));
         }
-        self.join_around(at, room);
+        self.join_around(at, headroom);
     }
 
     /// Moves some items to a branch of their own.
-    pub(super) fn cut(&mut self, items: Range<usize>, room: usize) -> Self {
+    pub(super) fn cut(&mut self, items: Range<usize>, headroom: usize) -> Self {
         let mut part = Self::empty();
         let (mut at, mut from) = self.child_at(items.start);
         let mut left = items.len();
@@ -122,14 +122,14 @@ impl<S: Slot> Branch<S> {
                 self.take(at)
             } else {
                 at += 1;
-                Arc::new(self.edit(at - 1, |page| page.cut(cut, room)))
+                Arc::new(self.edit(at - 1, |page| page.cut(cut, headroom)))
             };
             part.put(part.children.len(), page);
         }
-        self.join_around(first + 1, room);
-        self.join_around(first, room);
-        part.join_around(part.children.len().saturating_sub(1), room);
-        part.join_around(0, room);
+        self.join_around(first + 1, headroom);
+        self.join_around(first, headroom);
+        part.join_around(part.children.len().saturating_sub(1), headroom);
+        part.join_around(0, headroom);
         part
     }
 
@@ -147,45 +147,45 @@ impl<S: Slot> Branch<S> {
     }
 
     /// Adds the children of the next branch.
-    pub(super) fn append(&mut self, next: Self, room: usize) {
+    pub(super) fn append(&mut self, next: Self, headroom: usize) {
         let at = self.children.len();
         self.children.reserve_exact(next.children.len());
         self.children.extend(next.children);
         self.below.replace(Sums::default(), next.below);
-        self.join_around(at, room);
+        self.join_around(at, headroom);
     }
 
     /// Splits a child that is too full.
-    pub(super) fn split_if_full(&mut self, at: usize, room: usize) {
-        if self.children[at].page.is_too_full(room) {
+    pub(super) fn split_if_full(&mut self, at: usize, headroom: usize) {
+        if self.children[at].page.is_too_full(headroom) {
             let half = self.edit(at, Page::split);
             self.put(at + 1, Arc::new(half));
-            self.join_around(at + 1, room);
-            self.join_around(at, room);
+            self.join_around(at + 1, headroom);
+            self.join_around(at, headroom);
         }
     }
 
     /// Joins a child with its neighbours while two of them fill at most half a page.
-    fn join_around(&mut self, mut at: usize, room: usize) {
+    fn join_around(&mut self, mut at: usize, headroom: usize) {
         // A page that is more than half full joins none. A look at its neighbours would take longer
         // than most changes.
-        if self.children.get(at).is_some_and(|child| child.page.weight(room) > room / 2) {
+        if self.children.get(at).is_some_and(|child| child.page.weight(headroom) > headroom / 2) {
             return;
         }
         loop {
-            if at > 0 && self.should_join(at - 1, room) {
+            if at > 0 && self.should_join(at - 1, headroom) {
                 at -= 1;
-            } else if !self.should_join(at, room) {
+            } else if !self.should_join(at, headroom) {
                 return;
             }
             let next = self.take(at + 1);
-            self.edit(at, |page| page.append(next, room));
+            self.edit(at, |page| page.append(next, headroom));
         }
     }
 
-    fn should_join(&self, at: usize, room: usize) -> bool {
+    fn should_join(&self, at: usize, headroom: usize) -> bool {
         let Some([child, next]) = self.children.get(at..at + 2) else { return false };
-        child.page.weight(room) + next.page.weight(room) <= room / 2
+        child.page.weight(headroom) + next.page.weight(headroom) <= headroom / 2
     }
 
     /// Changes a child. Copies it first if it is shared.

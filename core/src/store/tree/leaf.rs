@@ -216,18 +216,18 @@ impl<S: Slot> Leaf<S> {
     }
 
     /// Whether the only item is too long to share a leaf.
-    pub(super) fn is_alone(&self, room: usize) -> bool {
-        self.len() == 1 && is_long::<S>(self.bytes.len(), room)
+    pub(super) fn is_alone(&self, headroom: usize) -> bool {
+        self.len() == 1 && is_long::<S>(self.bytes.len(), headroom)
     }
 
     /// Whether an item of `len` bytes may be in this leaf, if there is room.
-    pub(super) fn shares(&self, len: usize, room: usize) -> bool {
-        !self.is_alone(room) && !is_long::<S>(len, room)
+    pub(super) fn shares(&self, len: usize, headroom: usize) -> bool {
+        !self.is_alone(headroom) && !is_long::<S>(len, headroom)
     }
 
     /// Whether another item of `len` bytes may be inserted, and there is room.
-    pub(super) fn takes(&self, len: usize, room: usize) -> bool {
-        self.shares(len, room) && self.weight() + weight::<S>(len) <= room
+    pub(super) fn takes(&self, len: usize, headroom: usize) -> bool {
+        self.shares(len, headroom) && self.weight() + weight::<S>(len) <= headroom
     }
 
     pub(super) fn slots(&self) -> &[S] {
@@ -377,10 +377,10 @@ fn weight<S>(len: usize) -> usize {
     size_of::<S>() + len
 }
 
-/// Whether an item of `len` bytes has a leaf of its own: it needs more than half of the room. So a
-/// leaf that is too full can always be cut into two that are not.
-fn is_long<S>(len: usize, room: usize) -> bool {
-    weight::<S>(len) > room / 2
+/// Whether an item of `len` bytes has a leaf of its own: it needs more than half of the headroom.
+/// So a leaf that is too full can always be cut into two that are not.
+fn is_long<S>(len: usize, headroom: usize) -> bool {
+    weight::<S>(len) > headroom / 2
 }
 
 /// Makes room for `more` elements, and for little beyond.

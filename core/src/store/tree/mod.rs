@@ -63,16 +63,16 @@ pub(super) type ByHash = Tree<Hashed>;
 pub(super) struct Tree<S> {
     root: Arc<Page<S>>,
     /// Bytes in a page.
-    room: usize,
+    headroom: usize,
 }
 
 impl<S: Slot> Tree<S> {
-    /// An empty tree with pages of `room` bytes. No result depends on `room`; tests and simulations
-    /// choose small pages to get many splits.
-    pub(super) fn new(room: usize) -> Self {
-        assert!(room >= 16, "a page has room for a few slots");
-        assert!(room <= 1 << 15, "a slot has 16 bits for the start of an item");
-        Self { root: Arc::new(Page::Leaf(Leaf::empty())), room }
+    /// An empty tree with pages of `headroom` bytes. No result depends on `headroom`; tests and
+    /// simulations choose small pages to get many splits.
+    pub(super) fn new(headroom: usize) -> Self {
+        assert!(headroom >= 16, "a page has room for a few slots");
+        assert!(headroom <= 1 << 15, "a slot has 16 bits for the start of an item");
+        Self { root: Arc::new(Page::Leaf(Leaf::empty())), headroom }
     }
 
     /// The number of items.
@@ -116,10 +116,10 @@ impl<S: Slot> Tree<S> {
     /// Removes the item at a place.
     pub(super) fn remove(&mut self, place: &Place) {
         if self.len() == 1 {
-            *self = Self::new(self.room);
+            *self = Self::new(self.headroom);
             return;
         }
-        Arc::make_mut(&mut self.root).remove(place.steps(), self.room);
+        Arc::make_mut(&mut self.root).remove(place.steps(), self.headroom);
         self.settle();
     }
 
@@ -129,8 +129,8 @@ impl<S: Slot> Tree<S> {
             return;
         }
         let leaf = self.leaf(place);
-        if leaf.shares(item.len(), self.room) {
-            Arc::make_mut(&mut self.root).replace(place.steps(), item, self.room);
+        if leaf.shares(item.len(), self.headroom) {
+            Arc::make_mut(&mut self.root).replace(place.steps(), item, self.headroom);
             self.settle();
         } else {
             let key = leaf.key(place.within());
@@ -166,11 +166,11 @@ impl<S: Slot> Tree<S> {
     /// of the tree, not to the length of the range.
     pub(super) fn cut(&mut self, items: Range<usize>) -> Self {
         assert!(items.start <= items.end && items.end <= self.len(), "there are no such items");
-        let mut part = Self::new(self.room);
+        let mut part = Self::new(self.headroom);
         if items.len() == self.len() {
             mem::swap(self, &mut part);
         } else if !items.is_empty() {
-            part.root = Arc::new(Arc::make_mut(&mut self.root).cut(items, self.room));
+            part.root = Arc::new(Arc::make_mut(&mut self.root).cut(items, self.headroom));
             part.settle();
             self.settle();
         }
@@ -184,26 +184,26 @@ impl<S: Slot> Tree<S> {
             return;
         }
         if let Page::Leaf(leaf) = &*self.root
-            && !leaf.takes(item.len(), self.room)
+            && !leaf.takes(item.len(), self.headroom)
         {
             let rank = place.within();
             self.raise();
             place = self.gap(rank);
         }
-        Arc::make_mut(&mut self.root).insert(place.steps(), key, item, self.room);
+        Arc::make_mut(&mut self.root).insert(place.steps(), key, item, self.headroom);
         self.settle();
     }
 
     /// Puts a branch above the root, and splits the old root if it is too full.
     fn raise(&mut self) {
         let mut branch = Branch::new(Arc::clone(&self.root));
-        branch.split_if_full(0, self.room);
+        branch.split_if_full(0, self.headroom);
         self.root = Arc::new(Page::Branch(branch));
     }
 
     /// Gives the tree the height that it needs after a change.
     fn settle(&mut self) {
-        if self.root.is_too_full(self.room) {
+        if self.root.is_too_full(self.headroom) {
             self.raise();
         }
         while let Page::Branch(branch) = &*self.root

@@ -35,8 +35,8 @@ impl Sums {
 }
 
 /// Most pages below a branch.
-pub(super) fn fanout(room: usize) -> usize {
-    (room / 32).max(4)
+pub(super) fn fanout(headroom: usize) -> usize {
+    (headroom / 32).max(4)
 }
 
 impl<S: Slot> Page<S> {
@@ -99,51 +99,51 @@ impl<S: Slot> Page<S> {
         }
     }
 
-    /// How full the page is, on a scale that ends at `room`.
-    pub(super) fn weight(&self, room: usize) -> usize {
+    /// How full the page is, on a scale that ends at `headroom`.
+    pub(super) fn weight(&self, headroom: usize) -> usize {
         match self {
             Self::Leaf(leaf) => leaf.weight(),
-            Self::Branch(branch) => branch.children.len() * room / fanout(room),
+            Self::Branch(branch) => branch.children.len() * headroom / fanout(headroom),
         }
     }
 
-    pub(super) fn is_too_full(&self, room: usize) -> bool {
+    pub(super) fn is_too_full(&self, headroom: usize) -> bool {
         let one = matches!(self, Self::Leaf(leaf) if leaf.len() == 1);
-        !one && self.weight(room) > room
+        !one && self.weight(headroom) > headroom
     }
 
     /// Inserts an item where the steps lead to.
-    pub(super) fn insert(&mut self, steps: &[u16], key: u64, item: &[u8], room: usize) {
+    pub(super) fn insert(&mut self, steps: &[u16], key: u64, item: &[u8], headroom: usize) {
         match self {
             Self::Leaf(leaf) => leaf.insert(next(steps).0, key, item),
-            Self::Branch(branch) => branch.insert(steps, key, item, room),
+            Self::Branch(branch) => branch.insert(steps, key, item, headroom),
         }
     }
 
     /// Replaces the item that the steps lead to.
-    pub(super) fn replace(&mut self, steps: &[u16], item: &[u8], room: usize) {
+    pub(super) fn replace(&mut self, steps: &[u16], item: &[u8], headroom: usize) {
         match self {
             Self::Leaf(leaf) => leaf.replace(next(steps).0, item),
-            Self::Branch(branch) => branch.replace(steps, item, room),
+            Self::Branch(branch) => branch.replace(steps, item, headroom),
         }
     }
 
     /// Removes the item that the steps lead to.
-    pub(super) fn remove(&mut self, steps: &[u16], room: usize) {
+    pub(super) fn remove(&mut self, steps: &[u16], headroom: usize) {
         match self {
             Self::Leaf(leaf) => {
                 let at = next(steps).0;
                 leaf.remove(at..at + 1);
             }
-            Self::Branch(branch) => branch.remove(steps, room),
+            Self::Branch(branch) => branch.remove(steps, headroom),
         }
     }
 
     /// Moves some items to a page of their own, of the same height.
-    pub(super) fn cut(&mut self, items: Range<usize>, room: usize) -> Self {
+    pub(super) fn cut(&mut self, items: Range<usize>, headroom: usize) -> Self {
         match self {
             Self::Leaf(leaf) => Self::Leaf(leaf.cut(items)),
-            Self::Branch(branch) => Self::Branch(branch.cut(items, room)),
+            Self::Branch(branch) => Self::Branch(branch.cut(items, headroom)),
         }
     }
 
@@ -156,10 +156,10 @@ impl<S: Slot> Page<S> {
     }
 
     /// Adds the contents of the next page, which has the same height.
-    pub(super) fn append(&mut self, next: Arc<Self>, room: usize) {
+    pub(super) fn append(&mut self, next: Arc<Self>, headroom: usize) {
         match (self, Arc::unwrap_or_clone(next)) {
             (Self::Leaf(leaf), Self::Leaf(next)) => leaf.append(&next),
-            (Self::Branch(branch), Self::Branch(next)) => branch.append(next, room),
+            (Self::Branch(branch), Self::Branch(next)) => branch.append(next, headroom),
             _ => panic!("the pages of a branch have the same height"),
         }
     }

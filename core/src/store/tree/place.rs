@@ -5,19 +5,19 @@ use crate::store::tree::page::Page;
 use crate::store::tree::{Branch, Tree};
 
 /// No tree is higher. Only tests have pages so small that 100,000 of them could need more steps.
-const MOST_STEPS: usize = 32;
+const MAX_STEPS: usize = 32;
 
 /// The place of an item, or one where an item may be inserted. It is valid until the tree changes.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::store) struct Place {
     /// The child to follow in each branch from the root on, then the place within the leaf.
-    steps: [u16; MOST_STEPS],
+    steps: [u16; MAX_STEPS],
     len: usize,
 }
 
 impl Place {
     pub(super) fn root() -> Self {
-        Self { steps: [0; MOST_STEPS], len: 0 }
+        Self { steps: [0; MAX_STEPS], len: 0 }
     }
 
     #[inline]

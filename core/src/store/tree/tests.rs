@@ -4,37 +4,37 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::tree::{Bin, ByHash, Hashed, Keyed, Ordered, Sequence, Sorted, Tree};
 
 /// Bytes of a page, as a node has them.
 const PAGE: usize = 4096;
 
 /// Small pages give high trees; the last size is the real one.
-const ROOMS: [usize; 4] = [40, 128, 300, PAGE];
+const HEADROOMS: [usize; 4] = [40, 128, 300, PAGE];
 
-fn chance(seed: u64) -> Chance {
-    Chance::new(Seed::from_number(seed), 0)
+fn rng(seed: u64) -> Rng {
+    Rng::new(Seed::from_number(seed), 0)
 }
 
 /// A number below `len`, often near an end.
-fn place(chance: &mut Chance, len: usize) -> usize {
-    match chance.up_to(9) {
+fn place(rng: &mut Rng, len: usize) -> usize {
+    match rng.up_to(9) {
         0 => 0,
         1 => len,
-        _ => chance.up_to(len as u64) as usize,
+        _ => rng.up_to(len as u64) as usize,
     }
 }
 
 /// An item: mostly short, sometimes longer than a page.
-fn item(chance: &mut Chance, room: usize) -> Vec<u8> {
-    let most = match chance.up_to(300) {
+fn item(rng: &mut Rng, headroom: usize) -> Vec<u8> {
+    let max = match rng.up_to(300) {
         0 => 100_000,
-        1..=9 => 2 * room as u64,
-        10..=40 => room as u64 / 2,
+        1..=9 => 2 * headroom as u64,
+        10..=40 => headroom as u64 / 2,
         _ => 20,
     };
-    vec![chance.bits() as u8; chance.up_to(most) as usize]
+    vec![rng.bits() as u8; rng.up_to(max) as usize]
 }
 
 fn check_sequence(tree: &Sequence, model: &[Vec<u8>]) {
@@ -52,16 +52,16 @@ fn a_sequence_behaves_like_a_vector() {
 
 #[test]
 fn a_sequence_of_mostly_one_length_behaves_like_a_vector() {
-    check_against_vector(|chance, _| {
-        let len = if chance.chance(1, 100) { chance.up_to(8) as usize } else { 6 };
-        chance.bits().to_le_bytes()[..len].to_vec()
+    check_against_vector(|rng, _| {
+        let len = if rng.chance(1, 100) { rng.up_to(8) as usize } else { 6 };
+        rng.bits().to_le_bytes()[..len].to_vec()
     });
 }
 
-fn check_against_vector(item: fn(&mut Chance, usize) -> Vec<u8>) {
-    for (seed, room) in ROOMS.into_iter().enumerate() {
-        let chance = &mut chance(seed as u64);
-        let mut tree = Sequence::new(room);
+fn check_against_vector(item: fn(&mut Rng, usize) -> Vec<u8>) {
+    for (seed, headroom) in HEADROOMS.into_iter().enumerate() {
+        let rng = &mut rng(seed as u64);
+        let mut tree = Sequence::new(headroom);
         let mut model = Vec::new();
         let mut held: Vec<(Sequence, Vec<Vec<u8>>)> = Vec::new();
         let mut bin = Bin::default();
@@ -69,12 +69,12 @@ fn check_against_vector(item: fn(&mut Chance, usize) -> Vec<u8>) {
         for step in 0..6000 {
             // Growth and shrinkage take turns.
             let growing = step / 1000 % 2 == 0;
-            let at = place(chance, model.len());
-            let new = item(chance, room);
-            match chance.up_to(99) {
+            let at = place(rng, model.len());
+            let new = item(rng, headroom);
+            match rng.up_to(99) {
                 0 => held.push((tree.clone(), model.clone())),
                 1 => {
-                    let end = at + place(chance, (model.len() - at).min(40));
+                    let end = at + place(rng, (model.len() - at).min(40));
                     let part = tree.cut(at..end);
                     check_sequence(&part, &model.drain(at..end).collect::<Vec<_>>());
                     bin.add(part);
@@ -122,15 +122,15 @@ fn a_sorted_tree_behaves_like_a_sorted_vector() {
 }
 
 fn check_sorted<S: Sorted>() {
-    for (seed, room) in ROOMS.into_iter().enumerate() {
+    for (seed, headroom) in HEADROOMS.into_iter().enumerate() {
         // With few keys, the order depends on the items.
-        for most in [0, 30, (1 << S::KEY_BITS) - 1] {
-            let chance = &mut chance(seed as u64);
-            let mut tree = Tree::<S>::new(room);
+        for max in [0, 30, (1 << S::KEY_BITS) - 1] {
+            let rng = &mut rng(seed as u64);
+            let mut tree = Tree::<S>::new(headroom);
             let mut model: Vec<(u64, Vec<u8>)> = Vec::new();
             let mut held = Vec::new();
             for step in 0..4000 {
-                let new = (chance.up_to(most), item(chance, room));
+                let new = (rng.up_to(max), item(rng, headroom));
                 let found = tree.find(new.0, to(&new.1));
                 let rank = tree.rank(&found.place);
                 let place = found.place;
@@ -144,13 +144,13 @@ fn check_sorted<S: Sorted>() {
                 }
                 if step / 1000 % 2 == 1 {
                     for _ in 0..model.len().min(2) {
-                        let at = chance.up_to(model.len() as u64 - 1) as usize;
+                        let at = rng.up_to(model.len() as u64 - 1) as usize;
                         let old = model.remove(at);
                         assert_eq!(tree.rank(&tree.find(old.0, to(&old.1)).place), at);
                         tree.remove(&tree.place(at));
                     }
                 }
-                let key = chance.up_to(most);
+                let key = rng.up_to(max);
                 assert_eq!(tree.rank_of(key), model.partition_point(|item| item.0 < key));
                 if step % 100 == 0 {
                     held.push((tree.clone(), model.clone()));
@@ -210,9 +210,9 @@ fn a_bin_frees_trees_in_steps() {
 /// Bytes of memory for each of 100,000 items that arrive in random order.
 fn memory_of_items(len: usize) -> usize {
     let mut tree = ByHash::new(PAGE);
-    let mut chance = chance(1);
+    let mut rng = rng(1);
     for _ in 0..100_000 {
-        let key = chance.up_to((1 << Hashed::KEY_BITS) - 1);
+        let key = rng.up_to((1 << Hashed::KEY_BITS) - 1);
         tree.insert(tree.find(key, |_| Ordering::Greater).place, key, &vec![0; len]);
     }
     tree.check();

@@ -92,14 +92,14 @@ fn a_datagram_holds_as_many_updates_as_fit() {
 /// Datagrams with random content but a valid checksum must not break a node.
 #[test]
 fn no_datagram_breaks_a_node() {
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     let mut world = World::cluster(1, 2);
     for _ in 0..300 {
         for message in messages() {
             let (_, mut bytes) = write(&message, &updates());
-            for _ in 0..=chance.up_to(3) {
-                let at = chance.between(13, bytes.len() as u64 - 1);
-                bytes[at as usize] = chance.bits() as u8;
+            for _ in 0..=rng.up_to(3) {
+                let at = rng.between(13, bytes.len() as u64 - 1);
+                bytes[at as usize] = rng.bits() as u8;
             }
             let sum = checksum(0, &bytes[4..]);
             patch_u32(&mut bytes, 0, sum);

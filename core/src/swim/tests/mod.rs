@@ -17,7 +17,7 @@ use crate::bytes::checksum;
 use crate::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming, Member};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClusterId, NodeId};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::time::{Instant, Now, Span, WallTime};
 
 /// A process at an address. Its place is the last part of the address, and usually the id of its
@@ -47,7 +47,7 @@ struct InTransit {
 struct World {
     now: Instant,
     seed: u64,
-    chance: Chance,
+    rng: Rng,
     timing: GossipTiming,
     hosts: BTreeMap<u32, Host>,
     in_transit: BTreeMap<(Instant, u64), InTransit>,
@@ -68,7 +68,7 @@ impl World {
         Self {
             now: Instant(0),
             seed,
-            chance: Chance::new(Seed::from_number(seed), 99),
+            rng: Rng::new(Seed::from_number(seed), 99),
             timing: GossipTiming::default(),
             hosts: BTreeMap::new(),
             in_transit: BTreeMap::new(),
@@ -145,12 +145,12 @@ impl World {
         self.now = end;
     }
 
-    /// Runs until `holds` is true. Returns the milliseconds that passed, or `most_ms` if it stayed
+    /// Runs until `holds` is true. Returns the milliseconds that passed, or `max_ms` if it stayed
     /// false.
-    fn time_until(&mut self, most_ms: u64, holds: impl Fn(&Self) -> bool) -> u64 {
+    fn time_until(&mut self, max_ms: u64, holds: impl Fn(&Self) -> bool) -> u64 {
         let begun = self.now;
-        self.run_until(begun.plus(Span::millis(most_ms)), &holds);
-        if holds(self) { self.now.since(begun).as_millis() } else { most_ms }
+        self.run_until(begun.plus(Span::millis(max_ms)), &holds);
+        if holds(self) { self.now.since(begun).as_millis() } else { max_ms }
     }
 
     fn run_until(&mut self, end: Instant, stop: impl Fn(&Self) -> bool) {
@@ -220,8 +220,8 @@ impl World {
             assert!(bytes.len() <= 1_400, "the length of datagrams is limited");
             self.trace = checksum(self.trace, &bytes);
             let to = u32::from(to.port()).wrapping_sub(20_000);
-            let lost = self.chance.chance(self.loss, 1_000);
-            let delay = self.chance.between(self.delay_ms.0 * 1_000, self.delay_ms.1 * 1_000);
+            let lost = self.rng.chance(self.loss, 1_000);
+            let delay = self.rng.between(self.delay_ms.0 * 1_000, self.delay_ms.1 * 1_000);
             if lost || self.cut.contains(&(place, to)) {
                 continue;
             }

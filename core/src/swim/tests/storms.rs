@@ -12,7 +12,7 @@ fn all_nodes_agree_after_random_faults() {
         let mut incarnation = 1_000;
         for _ in 0..25 {
             fault(&mut world, &mut incarnation);
-            let span = world.chance.between(100, 9_000);
+            let span = world.rng.between(100, 9_000);
             world.run(span);
         }
         make_peace(&mut world, &mut incarnation);
@@ -34,12 +34,12 @@ fn all_nodes_agree_after_random_faults() {
 }
 
 fn fault(world: &mut World, incarnation: &mut u64) {
-    let node = world.chance.between(1, u64::from(NODES)) as u32;
-    let other = world.chance.between(1, u64::from(NODES)) as u32;
-    match world.chance.up_to(6) {
+    let node = world.rng.between(1, u64::from(NODES)) as u32;
+    let other = world.rng.between(1, u64::from(NODES)) as u32;
+    match world.rng.up_to(6) {
         0 if world.hosts.len() > 1 => world.kill(node),
         1 if world.hosts.contains_key(&node) => {
-            let span = world.chance.between(100, 15_000);
+            let span = world.rng.between(100, 15_000);
             world.pause(node, span);
         }
         2 => {

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::wal::FileContent;
 
 const SECTOR: usize = 512;
@@ -84,18 +84,18 @@ impl Disk {
     }
 
     /// Cuts the power: a random part of unsynced writes is lost.
-    pub(super) fn cut_power(&mut self, chance: &mut Chance) {
+    pub(super) fn cut_power(&mut self, rng: &mut Rng) {
         self.in_flight.clear();
         for (id, file) in core::mem::take(&mut self.removed) {
-            if chance.chance(1, 4) && !self.files.contains_key(&id) {
+            if rng.chance(1, 4) && !self.files.contains_key(&id) {
                 self.files.insert(id, file);
             }
         }
-        self.files.retain(|_, file| file.durable || chance.chance(1, 2));
+        self.files.retain(|_, file| file.durable || rng.chance(1, 2));
         for file in self.files.values_mut() {
-            let taste = chance.up_to(4);
+            let taste = rng.up_to(4);
             for (offset, bytes) in file.unsynced.drain(..) {
-                keep_some(&mut file.synced, offset, &bytes, taste, chance);
+                keep_some(&mut file.synced, offset, &bytes, taste, rng);
             }
             file.content = file.synced.clone();
             file.durable = true;
@@ -183,9 +183,9 @@ fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
 }
 
 /// Applies the sectors of an unsynced write that survive.
-fn keep_some(synced: &mut Vec<u8>, offset: usize, bytes: &[u8], taste: u64, chance: &mut Chance) {
+fn keep_some(synced: &mut Vec<u8>, offset: usize, bytes: &[u8], taste: u64, rng: &mut Rng) {
     let mut at = 0;
-    let whole = chance.chance(1, 2);
+    let whole = rng.chance(1, 2);
     while at < bytes.len() {
         let sector_end = (offset + at + 1).next_multiple_of(SECTOR) - offset;
         let end = sector_end.min(bytes.len());
@@ -193,7 +193,7 @@ fn keep_some(synced: &mut Vec<u8>, offset: usize, bytes: &[u8], taste: u64, chan
             0 => true,
             1 => false,
             2 => whole,
-            _ => chance.chance(1, 2),
+            _ => rng.chance(1, 2),
         };
         if keep {
             put(synced, offset + at, &bytes[at..end]);

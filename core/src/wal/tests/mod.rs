@@ -19,7 +19,7 @@ use crate::config::Fsync;
 use crate::ids::{ClusterId, EngineId, Index, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, FileId};
 use crate::time::{Instant, Span};
-use crate::wal::{KeptRoom, Needs};
+use crate::wal::{KeptHeadroom, Needs};
 use disk::Disk;
 
 const IDENTITY: Identity =
@@ -140,8 +140,8 @@ impl Bench {
 
     /// Removes the files that are only kept for followers.
     fn release(&mut self) {
-        let room = KeptRoom { files: u64::MAX, absent: 0 };
-        self.wal.release(&Needs::default(), room, &mut self.batch);
+        let headroom = KeptHeadroom { files: u64::MAX, absent: 0 };
+        self.wal.release(&Needs::default(), headroom, &mut self.batch);
         self.settle();
     }
 

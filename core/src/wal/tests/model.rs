@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::Bench;
 use crate::ids::{Index, NodeId, PartitionId, Term};
-use crate::rng::Chance;
+use crate::rng::Rng;
 use crate::wal::{Durable, RecoveredPartition};
 
 /// The term of an entry, and a unique number as its content.
@@ -61,27 +61,27 @@ impl Model {
     }
 
     /// Performs a random action of a partition.
-    pub(super) fn act(&mut self, bench: &mut Bench, unique: &mut u64, chance: &mut Chance) {
-        match chance.up_to(19) {
+    pub(super) fn act(&mut self, bench: &mut Bench, unique: &mut u64, rng: &mut Rng) {
+        match rng.up_to(19) {
             0 => {
                 self.term += 1;
-                let vote = chance.chance(1, 2).then_some(2);
+                let vote = rng.chance(1, 2).then_some(2);
                 self.hard_states.push((self.term, vote));
                 bench.wal.hard_state(self.partition, Term(self.term), vote.map(NodeId));
             }
-            1 => self.truncate(bench, unique, chance),
+            1 => self.truncate(bench, unique, rng),
             2 | 3 => self.make_snapshot(bench),
             // The model cannot distinguish two snapshots with the same last index.
             4 if self.installing.is_none() && self.making.is_none() && self.ended == 0 => {
-                self.install(bench, unique, chance);
+                self.install(bench, unique, rng);
             }
             5 if self.making.is_some() => {
                 bench.wal.abort_snapshot(self.partition, &mut bench.batch);
                 self.making = None;
             }
             _ => {
-                for _ in 0..=chance.up_to(2) {
-                    let filling = chance.up_to(900) as usize;
+                for _ in 0..=rng.up_to(2) {
+                    let filling = rng.up_to(900) as usize;
                     self.append(bench, unique, filling);
                 }
             }
@@ -104,11 +104,11 @@ impl Model {
         self.states.push((log, Some((index, write.0))));
     }
 
-    fn truncate(&mut self, bench: &mut Bench, unique: &mut u64, chance: &mut Chance) {
+    fn truncate(&mut self, bench: &mut Bench, unique: &mut u64, rng: &mut Rng) {
         self.term += 1;
         *unique += 1;
         let last = self.log().len() as u64;
-        let index = chance.between(self.committed, last) + 1;
+        let index = rng.between(self.committed, last) + 1;
         self.append_at(bench, index, (self.term, *unique), 5);
     }
 
@@ -129,11 +129,11 @@ impl Model {
         }
     }
 
-    fn install(&mut self, bench: &mut Bench, unique: &mut u64, chance: &mut Chance) {
+    fn install(&mut self, bench: &mut Bench, unique: &mut u64, rng: &mut Rng) {
         let mut log = self.log().clone();
         let old = log.clone();
-        log.truncate(chance.between(self.committed, log.len() as u64) as usize);
-        for _ in 0..chance.up_to(3) {
+        log.truncate(rng.between(self.committed, log.len() as u64) as usize);
+        for _ in 0..rng.up_to(3) {
             self.term += 1;
             *unique += 1;
             log.push((self.term, *unique));
@@ -153,7 +153,7 @@ impl Model {
         self.committed = index as u64;
         // Each entry has its own pair of index and term.
         self.term += 1;
-        if old.starts_with(&log) && chance.chance(1, 2) {
+        if old.starts_with(&log) && rng.chance(1, 2) {
             // Keep entries that are newer than the snapshot.
             for (at, &write) in old.iter().enumerate().skip(index) {
                 self.append_at(bench, at as u64 + 1, write, 0);

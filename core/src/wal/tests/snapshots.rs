@@ -4,7 +4,7 @@ use super::{Bench, Disk};
 use crate::config::Fsync;
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::FileId;
-use crate::wal::{Durable, KeptRoom, Needs};
+use crate::wal::{Durable, KeptHeadroom, Needs};
 
 const PARTITION: PartitionId = PartitionId(1);
 
@@ -45,7 +45,7 @@ fn a_large_snapshot_waits_for_the_disk_but_entries_do_not() {
     bench.wal.begin_snapshot(PARTITION, Index(1), Term(1), false);
     let mut waits = 0;
     for number in 1..=200 {
-        if bench.wal.snapshot_has_room(PARTITION) {
+        if bench.wal.snapshot_has_headroom(PARTITION) {
             bench.wal.snapshot_chunk(PARTITION, &[number as u8; 2_000], &mut bench.batch);
         } else {
             waits += 1;
@@ -76,16 +76,16 @@ fn a_log_without_syncs_is_trimmed_too() {
     bench.wal.hard_state(PARTITION, Term(1), None);
     bench.settle();
     // The first segment is full before the first entry, so no partition needs it.
-    let mut most = 0;
+    let mut max = 0;
     for index in 1..=200 {
         bench.entry(1, 1, index, &[7; 1_000]);
         if bench.wal.wants_snapshot(20_000).is_some() {
             bench.snapshot(1, index, 1, b"state", false);
         }
         bench.settle();
-        most = most.max(bench.wal.bytes());
+        max = max.max(bench.wal.bytes());
     }
-    assert!(most < 40_000, "the log grew to {most} bytes");
+    assert!(max < 40_000, "the log grew to {max} bytes");
 }
 
 #[test]
@@ -118,8 +118,8 @@ fn a_snapshot_that_was_logged_twice_outlasts_the_deletion_of_its_replica() {
     assert!(bench.wal.keeps_files(), "the second record has retired the file of the first");
 
     bench.wal.clear(PARTITION, &mut bench.batch);
-    let room = KeptRoom { files: u64::MAX, absent: 0 };
-    bench.wal.release(&Needs::default(), room, &mut bench.batch);
+    let headroom = KeptHeadroom { files: u64::MAX, absent: 0 };
+    bench.wal.release(&Needs::default(), headroom, &mut bench.batch);
     bench.flush();
     assert!(!bench.wal.keeps_files());
     assert_eq!(snapshots(&bench), 1, "after a power cut, the log would still name it");

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use super::{Bench, Disk, IDENTITY};
 use crate::event::Event;
-use crate::ids::{Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Boot, Index, NodeId, PartitionId, Term};
 use crate::outputs::{DiskBatch, FileId};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::wal::record::{ALIGN, HEAD, Position, VERSION, seal};
 use crate::wal::{Durable, Identity, WalError, WalRecovery};
 
@@ -78,33 +78,33 @@ fn an_entry_replaces_those_from_its_index_on() {
 }
 
 #[test]
-fn each_life_has_a_higher_number() {
+fn each_boot_has_a_higher_number() {
     let mut bench = bench();
-    let mut lives = vec![bench.wal.life()];
+    let mut boots = vec![bench.wal.boot()];
     for _ in 0..4 {
         bench.settle();
         bench.disk.lose_unsynced();
         bench.restart();
-        lives.push(bench.wal.life());
+        boots.push(bench.wal.boot());
     }
-    assert_eq!(lives[0], Life::new(1, 0));
-    assert!(lives.is_sorted_by(|a, b| a < b), "{lives:?}");
+    assert_eq!(boots[0], Boot::new(1, 0));
+    assert!(boots.is_sorted_by(|a, b| a < b), "{boots:?}");
 }
 
 #[test]
-fn a_raised_life_is_durable_and_marks_partitions_as_damaged() {
+fn a_raised_boot_is_durable_and_marks_partitions_as_damaged() {
     let mut bench = bench();
     bench.entry(1, 1, 1, b"kept");
     bench.settle();
-    let before = bench.wal.life();
-    bench.wal.raise_life(Life::new(7, 3), 5, true);
+    let before = bench.wal.boot();
+    bench.wal.raise_boot(Boot::new(7, 3), 5, true);
     bench.wal.mark_damaged(PartitionId(1));
     let reported = bench.settle();
     assert!(reported.contains(&Durable::Begun), "{reported:?}");
-    assert_eq!((before, bench.wal.life()), (Life::new(1, 0), Life::new(8, 5)));
+    assert_eq!((before, bench.wal.boot()), (Boot::new(1, 0), Boot::new(8, 5)));
     bench.disk.lose_unsynced();
     bench.restart();
-    assert_eq!(bench.wal.life().number(), 9);
+    assert_eq!(bench.wal.boot().number(), 9);
     assert_eq!(bench.indexes(1), [1]);
     assert!(bench.is_damaged(1) && bench.is_damaged(2));
 }
@@ -522,12 +522,12 @@ fn a_log_of_another_version_is_rejected() {
 
 #[test]
 fn random_bytes_are_ignored_without_a_panic() {
-    let mut chance = Chance::new(Seed::from_number(3), 0);
+    let mut rng = Rng::new(Seed::from_number(3), 0);
     for _ in 0..60 {
         let mut disk = Disk::default();
-        for number in 1..=chance.between(1, 3) {
-            let length = chance.up_to(3000);
-            let bytes = (0..length).map(|_| chance.bits() as u8).collect();
+        for number in 1..=rng.between(1, 3) {
+            let length = rng.up_to(3000);
+            let bytes = (0..length).map(|_| rng.bits() as u8).collect();
             disk.plant(FileId::Segment(number), bytes);
         }
         let partition = PartitionId(1);
@@ -543,16 +543,16 @@ fn random_bytes_are_ignored_without_a_panic() {
 #[test]
 fn random_corruption_never_panics() {
     for seed in 0..60 {
-        let mut chance = Chance::new(Seed::from_number(seed), 1);
+        let mut rng = Rng::new(Seed::from_number(seed), 1);
         let (mut bench, _) = three_turns();
         bench.snapshot(2, 10, 1, b"ten", true);
         bench.settle();
         bench.restart();
         bench.settle();
         for (file, size) in bench.disk.listing() {
-            for _ in 0..chance.up_to(3) {
-                let at = chance.up_to(size - 1);
-                bench.disk.rot(file, at, &[chance.bits() as u8]);
+            for _ in 0..rng.up_to(3) {
+                let at = rng.up_to(size - 1);
+                bench.disk.rot(file, at, &[rng.bits() as u8]);
             }
         }
         bench.restart();

@@ -10,7 +10,7 @@ use crate::config::Fsync;
 use crate::event::Event;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::outputs::FileId;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::wal::Durable;
 
 const PARTITIONS: u32 = 4;
@@ -19,38 +19,38 @@ const SEEDS: u64 = 200;
 struct World {
     bench: Bench,
     models: Vec<Model>,
-    chance: Chance,
+    rng: Rng,
     unique: u64,
     seed: u64,
-    reported_life: u64,
+    reported_boot: u64,
 }
 
 impl World {
     fn new(seed: u64, fsync: Fsync) -> Self {
-        let mut chance = Chance::new(Seed::from_number(seed), 7);
-        let segment_bytes = chance.between(1, 4) * chance.between(1, 2500);
+        let mut rng = Rng::new(Seed::from_number(seed), 7);
+        let segment_bytes = rng.between(1, 4) * rng.between(1, 2500);
         let disk = Disk::default();
         Self {
             bench: Bench::start_with(disk, segment_bytes, fsync),
             models: (1..=PARTITIONS).map(Model::new).collect(),
-            chance,
+            rng,
             unique: 0,
             seed,
-            reported_life: 0,
+            reported_boot: 0,
         }
     }
 
     /// Takes some random turns, in which syncs may complete.
     fn work(&mut self) {
-        for _ in 0..self.chance.up_to(25) {
-            for _ in 0..self.chance.up_to(3) {
-                let partition = self.chance.up_to(u64::from(PARTITIONS) - 1) as usize;
-                self.models[partition].act(&mut self.bench, &mut self.unique, &mut self.chance);
+        for _ in 0..self.rng.up_to(25) {
+            for _ in 0..self.rng.up_to(3) {
+                let partition = self.rng.up_to(u64::from(PARTITIONS) - 1) as usize;
+                self.models[partition].act(&mut self.bench, &mut self.unique, &mut self.rng);
             }
             self.bench.flush();
-            while self.chance.chance(1, 2) {
+            while self.rng.chance(1, 2) {
                 let requests = &mut self.bench.disk.in_flight;
-                let first = self.chance.up_to(requests.len() as u64);
+                let first = self.rng.up_to(requests.len() as u64);
                 requests.rotate_left(first as usize);
                 let reported = self.bench.sync();
                 self.note(&reported);
@@ -61,7 +61,7 @@ impl World {
     fn note(&mut self, reported: &[Durable]) {
         for &durable in reported {
             if durable == Durable::Begun {
-                self.reported_life = self.bench.wal.life().0;
+                self.reported_boot = self.bench.wal.boot().0;
             }
             for model in &mut self.models {
                 model.on_durable(durable);
@@ -70,10 +70,10 @@ impl World {
     }
 
     fn crash(&mut self) {
-        if self.chance.chance(1, 3) {
+        if self.rng.chance(1, 3) {
             self.bench.disk.crash();
         } else {
-            self.bench.disk.cut_power(&mut self.chance);
+            self.bench.disk.cut_power(&mut self.rng);
             if self.bench.fsync != Fsync::Always {
                 self.models.iter_mut().for_each(Model::lose_entries);
             }
@@ -83,7 +83,7 @@ impl World {
 
     fn check(&mut self) {
         let seed = self.seed;
-        assert!(self.bench.wal.life().0 > self.reported_life, "seed {seed}: a life was reused");
+        assert!(self.bench.wal.boot().0 > self.reported_boot, "seed {seed}: a life was reused");
         let damaged = self.bench.recovered.partitions.values().any(|found| found.damaged);
         let events = &self.bench.recovered.events;
         let damaged = damaged || self.bench.recovered.damaged;
@@ -98,29 +98,29 @@ impl World {
         // A full segment gets no further mark.
         self.bench.wal.segment_bytes = 1 << 20;
         let reported = self.bench.settle();
-        self.models[0].act(&mut self.bench, &mut self.unique, &mut self.chance);
+        self.models[0].act(&mut self.bench, &mut self.unique, &mut self.rng);
         self.note(&reported);
         let reported = self.bench.settle();
         self.note(&reported);
         let wal = &self.bench.wal;
-        let old = wal.segments.iter().filter(|old| old.0 >= wal.life.number().max(wal.oldest));
+        let old = wal.segments.iter().filter(|old| old.0 >= wal.boot.number().max(wal.oldest));
         let mut victims: Vec<(u64, u64)> = old.copied().collect();
         victims.last_mut().expect("there is a current segment").1 = wal.marked;
         victims.retain(|victim| victim.1 >= 512);
-        let victim = victims[self.chance.up_to(victims.len() as u64 - 1) as usize];
+        let victim = victims[self.rng.up_to(victims.len() as u64 - 1) as usize];
         let file = FileId::Segment(victim.0);
         // A gap holds nothing that could be destroyed.
         let is_gap = |bytes: &[u8], sector: usize| {
             bytes[sector * 512..(sector + 1) * 512].iter().all(|byte| *byte == 0)
         };
         let sector = loop {
-            let sector = self.chance.up_to(victim.1 / 512 - 1);
+            let sector = self.rng.up_to(victim.1 / 512 - 1);
             let bytes = self.bench.disk.read(file).bytes;
             if !is_gap(&bytes, sector as usize) {
                 break sector;
             }
         };
-        let garbage: Vec<u8> = (0..512).map(|_| self.chance.bits() as u8).collect();
+        let garbage: Vec<u8> = (0..512).map(|_| self.rng.bits() as u8).collect();
         self.bench.disk.rot(file, sector * 512, &garbage);
         file
     }
@@ -150,7 +150,7 @@ fn crashes(seed: u64) {
 
 fn rots(seed: u64) {
     let mut world = World::new(seed, Fsync::Always);
-    for _ in 0..world.chance.up_to(2) {
+    for _ in 0..world.rng.up_to(2) {
         world.work();
         world.crash();
         world.check();
@@ -174,19 +174,19 @@ fn rots(seed: u64) {
     }
 }
 
-/// Repeats damage and repair. Known damage is not reported again. Each life recovers the same state
+/// Repeats damage and repair. Known damage is not reported again. Each boot recovers the same state
 /// as the one before, even if more is readable by then.
 fn rots_again(seed: u64) {
     let mut world = World::new(seed, Fsync::Always);
-    for _ in 0..world.chance.between(1, 3) {
+    for _ in 0..world.rng.between(1, 3) {
         world.work();
         world.crash();
         world.check();
     }
-    let World { bench, chance, .. } = &mut world;
+    let World { bench, rng, .. } = &mut world;
     bench.settle();
     for _ in 0..4 {
-        harm(bench, chance);
+        harm(bench, rng);
         bench.restart();
         let events = bench.recovered.events.clone();
         let found = contents(bench);
@@ -195,10 +195,10 @@ fn rots_again(seed: u64) {
         }
         bench.settle();
         for _ in 0..2 {
-            if chance.chance(1, 2) {
+            if rng.chance(1, 2) {
                 bench.disk.mend();
             }
-            bench.disk.cut_power(chance);
+            bench.disk.cut_power(rng);
             bench.restart();
             let now = contents(bench);
             let again = &bench.recovered.events;
@@ -211,7 +211,7 @@ fn rots_again(seed: u64) {
 }
 
 /// Damages a snapshot or an old segment, if there is one.
-fn harm(bench: &mut Bench, chance: &mut Chance) {
+fn harm(bench: &mut Bench, rng: &mut Rng) {
     let current = bench.wal.number;
     // Snapshots sort before segments.
     let is_old = |(file, size): &(FileId, u64)| *size > 0 && *file < FileId::Segment(current);
@@ -219,9 +219,9 @@ fn harm(bench: &mut Bench, chance: &mut Chance) {
     if victims.is_empty() {
         return;
     }
-    let (file, size) = victims[chance.up_to(victims.len() as u64 - 1) as usize];
-    let at = chance.up_to(size - 1);
-    match chance.up_to(3) {
+    let (file, size) = victims[rng.up_to(victims.len() as u64 - 1) as usize];
+    let at = rng.up_to(size - 1);
+    match rng.up_to(3) {
         0 => bench.disk.break_file(file),
         1 => bench.disk.shorten(file, at),
         2 => bench.disk.lose_file(file),
@@ -246,7 +246,7 @@ fn contents(bench: &Bench) -> Vec<String> {
 fn misdirects(seed: u64) {
     let mut bench = Bench::start(Disk::default(), 1 << 20);
     bench.settle();
-    let mut chance = Chance::new(Seed::from_number(seed), 8);
+    let mut rng = Rng::new(Seed::from_number(seed), 8);
     let mut positions = Vec::new();
     for index in 1..=6 {
         positions.push(bench.wal.end().offset);
@@ -255,8 +255,8 @@ fn misdirects(seed: u64) {
     }
     bench.settle();
     let file = FileId::Segment(1);
-    let from = chance.up_to(2) as usize;
-    let to = chance.between(3, 5) as usize;
+    let from = rng.up_to(2) as usize;
+    let to = rng.between(3, 5) as usize;
     let length = (positions[1] - positions[0]) as usize;
     let from = positions[from] as usize;
     let bytes = bench.disk.read(file).bytes[from..from + length].to_vec();

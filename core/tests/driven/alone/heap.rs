@@ -3,8 +3,8 @@
 use driftless_core::ClientId;
 use driftless_core::budget::{Heap, Held, Holder};
 use driftless_core::config::Limits;
+use driftless_core::headroom::{Capacity, Policy, Resource, Usage};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::room::{Capacity, Policy, Resource, Usage};
 
 use crate::alone::node::{Files, Node};
 
@@ -56,9 +56,9 @@ fn futile_defragmentation_rests_until_the_gap_widens() {
     let begins = [(13, 100), (13, 100), (14, 2_100), (14, 2_100), (14, 2_100), (14, 100), (4, 100)]
         .map(|(held, wait)| {
             node.turn(|turn| turn.heap(Heap::new(LIMIT, held << 20, Held::default())));
-            let has_begun = node.host.engine.books().is_defragmenting();
+            let has_begun = node.host.engine.accounts().is_defragmenting();
             node.run(wait);
-            assert!(!node.host.engine.books().is_defragmenting());
+            assert!(!node.host.engine.accounts().is_defragmenting());
             has_begun
         });
     assert_eq!(begins, [true, false, true, true, false, true, false]);

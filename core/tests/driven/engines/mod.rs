@@ -108,7 +108,7 @@ impl Node {
         self.turn(at, |turn| offer(turn, ClientId(client), &words))
     }
 
-    /// Sends a command as client 0 of an engine. Returns the answer.
+    /// Sends a command as client 0 of an engine. Returns the reply.
     fn ask(&mut self, at: usize, line: &str) -> String {
         assert_eq!(self.request(at, 0, line), Admission::Taken, "{line}");
         self.run(50);
@@ -181,7 +181,7 @@ fn role_has_the_offset_of_info_at_each_engine() {
 fn the_time_of_a_command_is_that_of_its_turn() {
     let mut node = Node::new();
     assert_eq!(node.request(0, 0, "PING"), Admission::Taken);
-    // The turn with the answer took 3 µs. The next one, without commands, took 5 µs.
+    // The turn with the reply took 3 µs. The next one, without commands, took 5 µs.
     for busy in [3_000, 8_000] {
         node.turn(0, |turn| turn.measured(&Measured { busy: Span(busy), ..Measured::default() }));
     }
@@ -222,9 +222,9 @@ fn a_transaction_does_nothing_that_its_user_may_not_do() {
     assert_eq!(node.ask(0, "SET a 1"), "+QUEUED\r\n");
     assert_eq!(node.ask(1, "ACL SETUSER ann -set -exec"), "+OK\r\n");
     node.run(2_000);
-    let answer = node.ask(0, "EXEC");
+    let reply = node.ask(0, "EXEC");
     let because = "-EXECABORT Transaction discarded because of: NOPERM User ann has no permissions";
-    assert!(answer.starts_with(because), "{answer}");
+    assert!(reply.starts_with(because), "{reply}");
     assert_eq!(node.ask(1, "GET a"), "$-1\r\n");
 }
 
@@ -295,9 +295,9 @@ fn settings_and_connections_are_shared_by_all_engines() {
 #[test]
 fn settings_from_limits_are_read_only() {
     let mut node = Node::new();
-    let most = EngineConfig::new(ClusterId(7), NodeId(1)).limits.command_bytes.to_string();
+    let max = EngineConfig::new(ClusterId(7), NodeId(1)).limits.command_bytes.to_string();
     let shown = node.ask(0, "CONFIG GET proto-max-bulk-len");
-    assert!(shown.ends_with(&format!("\r\n{most}\r\n")), "{shown}");
+    assert!(shown.ends_with(&format!("\r\n{max}\r\n")), "{shown}");
     for line in ["CONFIG SET proto-max-bulk-len 1gb", "CONFIG SET maxclients 5 port 7"] {
         let refused = node.ask(0, line);
         assert!(refused.ends_with("can't set immutable config\r\n"), "{refused}");

@@ -120,7 +120,7 @@ fn noloop_hides_own_writes_on_any_engine() {
 #[test]
 fn wrong_options_of_tracking_get_the_errors_of_redis() {
     let mut node = Node::new();
-    for (line, answer) in [
+    for (line, reply) in [
         ("TRACKING ON PREFIX a", "-ERR PREFIX option requires BCAST mode"),
         ("TRACKING ON OPTIN OPTOUT", "-ERR You can't specify both"),
         ("TRACKING ON BCAST OPTIN", "-ERR OPTIN and OPTOUT are not compatible"),
@@ -135,6 +135,6 @@ fn wrong_options_of_tracking_get_the_errors_of_redis() {
         (&format!("TRACKING ON BCAST{}", " PREFIX a".repeat(257)), "-ERR a client has at most 256"),
     ] {
         let found = node.ask(0, &format!("CLIENT {line}"));
-        assert!(found.starts_with(answer), "{line}: {found}");
+        assert!(found.starts_with(reply), "{line}: {found}");
     }
 }

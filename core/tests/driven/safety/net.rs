@@ -194,7 +194,7 @@ impl Net {
         true
     }
 
-    /// Sends a command to a node. Returns the answer, if it comes within two seconds.
+    /// Sends a command to a node. Returns the reply, if it comes within two seconds.
     pub(crate) fn ask(&mut self, at: usize, words: &[&str]) -> String {
         self.nodes[at].host.replies.clear();
         self.turn(at, |turn| assert_eq!(offer(turn, ClientId(0), words), Admission::Taken));

@@ -34,11 +34,11 @@ fn an_element_from_any_node_ends_the_waiting() {
         for (at, from) in [(0, 1), (1, 0), (2, 1), (1, 2)] {
             three.command(at, &["BLPOP", "a{1}", "b{1}", "0"]);
             three.run(3_000 * MS);
-            assert_eq!(three.answers(at), "", "nothing is there yet");
+            assert_eq!(three.replies(at), "", "nothing is there yet");
             three.command(from, &["RPUSH", "b{1}", "x", "y"]);
             three.run(5 * MS);
-            assert_eq!(three.answers(at), popped("b{1}", "x"));
-            assert_eq!(three.answers(from), ":2\r\n");
+            assert_eq!(three.replies(at), popped("b{1}", "x"));
+            assert_eq!(three.replies(from), ":2\r\n");
             assert_eq!(three.ask(from, &["DEL", "b{1}"]).lines().last(), Some(":1"));
         }
     }
@@ -58,8 +58,8 @@ fn the_client_that_has_waited_longest_is_first() {
         three.request(0, pusher, &["ZADD", "z", "1", "m"]);
         three.run(20 * MS);
         for other in 0..3 {
-            let answer = three.answers_to(other, ClientId(0));
-            assert_eq!(answer.is_empty(), other != at, "element {number} goes to {at}: {answer}");
+            let reply = three.replies_to(other, ClientId(0));
+            assert_eq!(reply.is_empty(), other != at, "element {number} goes to {at}: {reply}");
         }
     }
 }
@@ -71,10 +71,10 @@ fn the_time_ends_with_nil_at_the_cost_of_a_read() {
         let before = log_end(&three);
         three.command(at, &["BRPOP", "l", "0.7"]);
         three.run(690 * MS);
-        assert_eq!(three.answers(at), "");
+        assert_eq!(three.replies(at), "");
         assert_eq!(log_end(&three), before, "who waits costs no entry");
         three.run(20 * MS);
-        assert_eq!(three.answers(at), NIL);
+        assert_eq!(three.replies(at), NIL);
         assert!(log_end(&three).0 <= before.0 + 1, "the last look may renew the lease");
         assert_eq!(three.ask(at, &["BLPOP", "l", "x"]).get(..4), Some("-ERR"));
         assert_eq!(three.ask(at, &["SET", "s", "v"]), "+OK\r\n");
@@ -91,7 +91,7 @@ fn a_key_of_another_type_is_refused_although_the_first_question_is_lost() {
     three.stop(old);
     three.command(at, &["BLPOP", "s", "0"]);
     three.run(5_000 * MS);
-    assert_eq!(three.answers(at).get(..10), Some("-WRONGTYPE"));
+    assert_eq!(three.replies(at).get(..10), Some("-WRONGTYPE"));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_new_leader_knows_who_waits() {
     three.run(100 * MS);
     three.stop(old);
     assert_eq!(three.ask(pushes, &["RPUSH", "l", "x"]), ":1\r\n");
-    assert_eq!(three.answers(waits), "$1\r\nx\r\n");
+    assert_eq!(three.replies(waits), "$1\r\nx\r\n");
     assert_eq!(three.ask(pushes, &["LRANGE", "m", "0", "-1"]), "*1\r\n$1\r\nx\r\n");
 }
 
@@ -121,10 +121,10 @@ fn no_element_is_taken_for_a_client_that_has_hung_up() {
         three.run(10 * MS);
         three.command(pushes, &["RPUSH", "l", "x", "y"]);
         three.run(delay * MS / 10);
-        let served = !three.answers(waits).is_empty();
+        let served = !three.replies(waits).is_empty();
         three.turn(waits, |turn| turn.client_gone(ClientId(0)));
         three.run(1_000 * MS);
-        three.answers(pushes);
+        three.replies(pushes);
         let left = three.ask(pushes, &["LRANGE", "l", "0", "-1"]);
         let all = "*2\r\n$1\r\nx\r\n$1\r\ny\r\n";
         assert_eq!(left, if served { "*1\r\n$1\r\ny\r\n" } else { all }, "after {delay}");
@@ -138,17 +138,17 @@ fn an_operator_ends_the_waiting() {
     let id = id.trim_start_matches(':').trim_end().to_owned();
     let operator = ClientId(1);
     three.turn(0, |turn| turn.client_opened(operator));
-    for (how, answer) in
+    for (how, reply) in
         [("TIMEOUT", NIL), ("ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")]
     {
         three.command(0, &["BLPOP", "l", "0"]);
         three.run(10 * MS);
         three.request(0, operator, &["CLIENT", "UNBLOCK", &id, how]);
         three.run(10 * MS);
-        assert_eq!(three.answers_to(0, operator), ":1\r\n");
-        assert_eq!(three.answers_to(0, ClientId(0)), answer);
+        assert_eq!(three.replies_to(0, operator), ":1\r\n");
+        assert_eq!(three.replies_to(0, ClientId(0)), reply);
         three.request(0, operator, &["CLIENT", "UNBLOCK", &id, how]);
         three.run(10 * MS);
-        assert_eq!(three.answers_to(0, operator), ":0\r\n");
+        assert_eq!(three.replies_to(0, operator), ":0\r\n");
     }
 }

@@ -27,7 +27,7 @@ fn write(three: &mut Three, at: usize, prefix: &str, keys: usize) {
         three.run(50 * MS);
     }
     three.run(SECOND);
-    assert_eq!(three.answers(at), "+OK\r\n".repeat(keys));
+    assert_eq!(three.replies(at), "+OK\r\n".repeat(keys));
 }
 
 /// Three nodes whose followers need seconds for 100 kB, and the place of their leader.
@@ -151,7 +151,7 @@ fn only_a_start_or_a_refill_makes_a_node_forget_that_it_has_caught_up() {
 
     three.sync_takes = 20 * MS;
     three.run(20 * SECOND);
-    three.answers(leader);
+    three.replies(leader);
     three.stop(at);
     three.run(3 * SECOND);
     (0..6).for_each(|_| write(&mut three, leader, "key", 200));

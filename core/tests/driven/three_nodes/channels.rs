@@ -49,11 +49,11 @@ fn a_message_reaches_every_subscriber_once() {
     assert_eq!(three.ask(1, &["PSUBSCRIBE", "n*"]), push(&["psubscribe", "n*", "2"]));
     assert_eq!(three.ask(1, &["SSUBSCRIBE", "news"]), push(&["ssubscribe", "news", "1"]));
     assert_eq!(three.ask(2, &["PUBLISH", "news", "one"]), ":3\r\n");
-    assert_eq!(three.answers(0), push(&["message", "news", "one"]));
+    assert_eq!(three.replies(0), push(&["message", "news", "one"]));
     let both = push(&["message", "news", "one"]) + &push(&["pmessage", "n*", "news", "one"]);
-    assert_eq!(three.answers(1), both);
+    assert_eq!(three.replies(1), both);
     assert_eq!(three.ask(2, &["SPUBLISH", "news", "two"]), ":1\r\n");
-    assert_eq!(three.answers(1), push(&["smessage", "news", "two"]));
+    assert_eq!(three.replies(1), push(&["smessage", "news", "two"]));
     assert_eq!(three.ask(2, &["PUBLISH", "weather", "x"]), ":0\r\n");
     let counts = "*4\r\n$4\r\nnews\r\n:2\r\n$7\r\nweather\r\n:0\r\n";
     let none = "*0\r\n";
@@ -68,11 +68,11 @@ fn a_message_reaches_every_subscriber_once() {
     assert_eq!(three.ask(2, &["PUBLISH", "news", "three"]), ":1\r\n");
     three.turn(0, |turn| turn.client_gone(ClientId(0)));
     assert_eq!(three.ask(2, &["PUBLISH", "news", "four"]), ":0\r\n");
-    assert_eq!(three.answers(1), "");
+    assert_eq!(three.replies(1), "");
 }
 
 #[test]
-fn a_message_in_a_transaction_does_not_break_into_its_answer() {
+fn a_message_in_a_transaction_does_not_break_into_its_reply() {
     let mut three = speaking(8);
     three.ask(0, &["SUBSCRIBE", "news"]);
     assert_eq!(three.ask(0, &["MULTI"]), "+OK\r\n");
@@ -89,9 +89,9 @@ fn a_message_in_a_transaction_does_not_break_into_its_answer() {
     for command in commands {
         assert_eq!(three.ask(0, command), "+QUEUED\r\n");
     }
-    let answer = "*5\r\n:1\r\n+OK\r\n:0\r\n:1\r\n*2\r\n$4\r\nnews\r\n:1\r\n";
+    let reply = "*5\r\n:1\r\n+OK\r\n:0\r\n:1\r\n*2\r\n$4\r\nnews\r\n:1\r\n";
     let messages = ["one", "two"].map(|text| push(&["message", "news", text])).concat();
-    assert_eq!(three.ask(0, &["EXEC"]) + &three.answers(0), answer.to_owned() + &messages);
+    assert_eq!(three.ask(0, &["EXEC"]) + &three.replies(0), reply.to_owned() + &messages);
 }
 
 #[test]
@@ -102,12 +102,12 @@ fn a_message_goes_only_to_nodes_with_subscribers() {
     let without = (leads + 2) % 3;
     three.ask(with, &["SUBSCRIBE", "news"]);
     for number in 0..10 {
-        let answer = if number % 2 == 0 { ":1\r\n" } else { ":0\r\n" };
+        let reply = if number % 2 == 0 { ":1\r\n" } else { ":0\r\n" };
         let channel = if number % 2 == 0 { "news" } else { "other" };
-        assert_eq!(three.ask(without, &["PUBLISH", channel, "m"]), answer);
+        assert_eq!(three.ask(without, &["PUBLISH", channel, "m"]), reply);
     }
     assert_eq!(published(&three, leads), 5);
-    assert_eq!(three.answers(with), push(&["message", "news", "m"]).repeat(5));
+    assert_eq!(three.replies(with), push(&["message", "news", "m"]).repeat(5));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_new_leader_knows_all_subscribers_before_it_publishes() {
     assert!(doubtful.starts_with("-UNKNOWN "), "the old leader may have published it: {doubtful}");
     let message = push(&["message", "news", "one"]);
     assert_eq!(three.ask(others[0], &["PUBLISH", "news", "one"]), format!(":2\r\n{message}"));
-    assert_eq!(three.answers(others[1]), message);
+    assert_eq!(three.replies(others[1]), message);
     let lost = |event: &Event| matches!(event, Event::MessagesLost { .. });
     assert!(others.iter().all(|at| !three.nodes[*at].events.iter().any(lost)));
 }
@@ -145,7 +145,7 @@ fn a_subscriber_that_missed_a_message_is_closed() {
 }
 
 #[test]
-fn subscribers_of_resp2_get_few_answers() {
+fn subscribers_of_resp2_get_few_replies() {
     let mut three = Three::new(1);
     three.run(3_000 * MS);
     assert_eq!(three.ask(0, &["PING"]), "+PONG\r\n");

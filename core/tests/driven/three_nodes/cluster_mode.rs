@@ -29,13 +29,13 @@ pub(crate) fn in_cluster_mode(partitions: u32) -> Three {
     three
 }
 
-/// Follows MOVED errors. Returns the answer and the number of redirects.
+/// Follows MOVED errors. Returns the reply and the number of redirects.
 fn follow(three: &mut Three, at: usize, words: &[&str]) -> (String, u32) {
     let mut at = at;
     let mut moves = 0;
     loop {
-        let answer = three.ask(at, words);
-        let Some(moved) = answer.strip_prefix("-MOVED ") else { return (answer, moves) };
+        let reply = three.ask(at, words);
+        let Some(moved) = reply.strip_prefix("-MOVED ") else { return (reply, moves) };
         let (slot, address) = moved.trim_end().split_once(' ').expect("a slot and an address");
         assert_eq!(slot.parse(), Ok(slot_of(words[1].as_bytes())));
         let node = address.strip_prefix("10.0.0.").and_then(|rest| rest.strip_suffix(":7379"));
@@ -57,8 +57,8 @@ fn a_client_finds_the_leader_with_one_redirect() {
     let mut sent_away = 0;
     for number in 0..30 {
         let key = format!("key{number}");
-        let (answer, moves) = follow(&mut three, number % 3, &["SET", &key, "v"]);
-        assert_eq!(answer, "+OK\r\n");
+        let (reply, moves) = follow(&mut three, number % 3, &["SET", &key, "v"]);
+        assert_eq!(reply, "+OK\r\n");
         assert!(moves <= 1, "the first node knows the leader");
         sent_away += moves;
     }
@@ -94,9 +94,9 @@ fn commands_on_several_partitions_are_forwarded_without_redirects() {
     let mut three = in_cluster_mode(8);
     assert_eq!(three.ask(0, &["MSET", "a", "1", "b", "2", "c", "3", "d", "4"]), "+OK\r\n");
     assert_eq!(three.ask(1, &["MGET", "a", "c"]), "*2\r\n$1\r\n1\r\n$1\r\n3\r\n");
-    let (answer, moves) = follow(&mut three, 0, &["MGET", "{a}1", "{a}2"]);
+    let (reply, moves) = follow(&mut three, 0, &["MGET", "{a}1", "{a}2"]);
     let (again, none) = follow(&mut three, 0, &["GET", "{a}1"]);
-    assert_eq!((answer.as_str(), again.as_str()), ("*2\r\n$-1\r\n$-1\r\n", "$-1\r\n"));
+    assert_eq!((reply.as_str(), again.as_str()), ("*2\r\n$-1\r\n$-1\r\n", "$-1\r\n"));
     assert_eq!(moves, none);
 }
 
@@ -115,8 +115,8 @@ fn keys_and_scan_return_the_part_of_each_node() {
         found.extend(texts(&three.ask(at, &["KEYS", "*"])));
         let mut cursor = "0".to_owned();
         loop {
-            let answer = three.ask(at, &["SCAN", &cursor, "COUNT", "3"]);
-            let (value, _) = decode(answer.as_bytes()).expect("valid").expect("complete");
+            let reply = three.ask(at, &["SCAN", &cursor, "COUNT", "3"]);
+            let (value, _) = decode(reply.as_bytes()).expect("valid").expect("complete");
             let mut both = items(&value);
             cursor = text(&both.next().expect("a cursor"));
             scanned.extend(items(&both.next().expect("keys")).map(|name| text(&name)));
@@ -140,17 +140,17 @@ fn text(value: &Value<'_>) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn texts(answer: &str) -> Vec<String> {
-    let (value, _) = decode(answer.as_bytes()).expect("valid").expect("complete");
+fn texts(reply: &str) -> Vec<String> {
+    let (value, _) = decode(reply.as_bytes()).expect("valid").expect("complete");
     items(&value).map(|name| text(&name)).collect()
 }
 
 #[test]
 fn all_nodes_report_the_same_leaders_for_all_slots() {
     let mut three = in_cluster_mode(8);
-    let answers: Vec<String> = (0..3).map(|at| three.ask(at, &["CLUSTER", "SLOTS"])).collect();
-    assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
-    let (value, _) = decode(answers[0].as_bytes()).expect("valid").expect("complete");
+    let replies: Vec<String> = (0..3).map(|at| three.ask(at, &["CLUSTER", "SLOTS"])).collect();
+    assert!(replies.iter().all(|reply| *reply == replies[0]), "{replies:?}");
+    let (value, _) = decode(replies[0].as_bytes()).expect("valid").expect("complete");
     let mut next = 0;
     for range in items(&value) {
         let parts: Vec<_> = items(&range).collect();
@@ -211,7 +211,7 @@ fn a_replica_answers_readonly_clients_within_the_staleness_limit() {
     let quickly = |three: &mut Three| {
         three.command(at, &["GET", "k"]);
         three.run(20 * MS);
-        (three.answers(at), three.nodes[at].engine.counts().stale_reads)
+        (three.replies(at), three.nodes[at].engine.counts().stale_reads)
     };
     assert_eq!(
         quickly(&mut three),
@@ -231,9 +231,9 @@ fn a_replica_answers_readonly_clients_within_the_staleness_limit() {
     let mut last = before;
     let mut last_at = 0;
     for _ in 0..100 {
-        let (answer, stale) = quickly(&mut three);
+        let (reply, stale) = quickly(&mut three);
         if stale > last {
-            assert_eq!(answer, "$1\r\n1\r\n");
+            assert_eq!(reply, "$1\r\n1\r\n");
             last = stale;
             last_at = three.now - alone_since;
         }
@@ -254,7 +254,7 @@ fn leaders_answer_readonly_clients_without_a_change_history() {
             three.command(at, &["SET", "k", value]);
             three.command(at, &["GET", "k"]);
             three.run(100 * MS);
-            assert_eq!(three.answers(at), format!("+OK\r\n$1\r\n{value}\r\n"));
+            assert_eq!(three.replies(at), format!("+OK\r\n$1\r\n{value}\r\n"));
         }
         assert!(three.ask(at, &["CHANGES", "1", "$"]).starts_with("-ERR changes are not"));
     }

@@ -20,12 +20,12 @@ fn subscribers_at_any_node_get_the_events_of_all_partitions() {
     assert_eq!(three.ask(2, &["PSUBSCRIBE", pattern]), push(&["psubscribe", pattern, "1"]));
     for key in ["a", "b", "c", "d", "e"] {
         assert_eq!(three.ask(0, &["SET", key, "1"]), "+OK\r\n");
-        assert_eq!(three.answers(1), push(&["message", channel, key]));
+        assert_eq!(three.replies(1), push(&["message", channel, key]));
     }
     three.ask(0, &["SELECT", "3"]);
     three.ask(0, &["RPUSH", "list", "x"]);
     let event = push(&["pmessage", pattern, "__keyspace@3__:list", "rpush"]);
-    assert_eq!(three.answers(2), event);
+    assert_eq!(three.replies(2), event);
     assert_eq!(three.ask(0, &["PUBSUB", "CHANNELS"]), format!("*1\r\n$18\r\n{channel}\r\n"));
     let counts = format!("*2\r\n$18\r\n{channel}\r\n:1\r\n");
     assert_eq!(three.ask(0, &["PUBSUB", "NUMSUB", channel]), counts);
@@ -34,7 +34,7 @@ fn subscribers_at_any_node_get_the_events_of_all_partitions() {
     assert_eq!(three.ask(2, &["CONFIG", "SET", SETTING, ""]), "+OK\r\n");
     three.ask(0, &["SELECT", "0"]);
     three.ask(0, &["SET", "a", "1"]);
-    assert_eq!(three.answers(1) + &three.answers(2), "");
+    assert_eq!(three.replies(1) + &three.replies(2), "");
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn the_setting_survives_restarts_and_a_new_leader() {
     three.stop(old);
     assert_eq!(three.ask(others[1], &["DEL", "a"]), ":1\r\n");
     three.run(1_000 * MS);
-    assert_eq!(three.answers(others[0]), push(&["message", channel, "a"]));
+    assert_eq!(three.replies(others[0]), push(&["message", channel, "a"]));
     for at in others {
         three.stop(at);
     }
@@ -61,5 +61,5 @@ fn the_setting_survives_restarts_and_a_new_leader() {
     assert_eq!(three.ask(0, &["SUBSCRIBE", channel]), push(&["subscribe", channel, "1"]));
     three.ask(1, &["SET", "a", "1"]);
     three.ask(1, &["DEL", "a"]);
-    assert_eq!(three.answers(0), push(&["message", channel, "a"]));
+    assert_eq!(three.replies(0), push(&["message", channel, "a"]));
 }

@@ -17,13 +17,13 @@ fn start(partitions: u32, factor: usize, limits: Limits) -> Three {
     three
 }
 
-/// Sends commands in one pipeline, and returns their answers in one line.
+/// Sends commands in one pipeline, and returns their replies in one line.
 fn ask(three: &mut Three, at: usize, commands: &str) -> String {
     for command in commands.split("; ") {
         three.command(at, &command.split(' ').collect::<Vec<_>>());
     }
     three.run(2_000 * MS);
-    three.answers(at).trim_end().replace("\r\n", " ")
+    three.replies(at).trim_end().replace("\r\n", " ")
 }
 
 fn digests(three: &Three, at: usize) -> Vec<(PartitionId, u64)> {
@@ -64,7 +64,7 @@ fn a_large_write_takes_many_turns_and_is_answered_after_the_last() {
     three.command(0, &words.collect::<Vec<_>>());
     three.run_while(1_000 * MS, |three| records(three) < 490);
     assert!((490..500).contains(&records(&three)));
-    assert_eq!(three.answers(0), "");
+    assert_eq!(three.replies(0), "");
     assert_eq!(ask(&mut three, 0, "SCARD k"), ":500 :500");
     assert_eq!(ask(&mut three, 1, "SCARD k"), ":500");
 }
@@ -107,8 +107,8 @@ fn a_scan_visits_all_eventual_partitions() {
     let mut cursor = String::from("0");
     let mut keys = 0;
     while {
-        let answer = ask(&mut three, 1, &format!("SCAN {cursor}"));
-        let words: Vec<&str> = answer.split(' ').collect();
+        let reply = ask(&mut three, 1, &format!("SCAN {cursor}"));
+        let words: Vec<&str> = reply.split(' ').collect();
         keys += words[3][1..].parse::<usize>().unwrap();
         cursor = words[2].into();
         cursor != "0"
@@ -121,11 +121,11 @@ fn a_transaction_may_span_eventual_partitions_but_not_both_kinds() {
     for partitions in [1, 16] {
         let mut three = start(partitions, 2, Limits::default());
         let commands = "MULTI; SET a 1; PING; INCR b; SELECT 2; SET a 5; MGET a b; EXEC; SELECT 0";
-        let answers = ask(&mut three, 0, commands);
-        assert!(answers.ends_with("*6 +OK +PONG :1 +OK +OK *2 $1 5 $-1 +OK"), "{answers}");
-        let answers = ask(&mut three, 0, "MULTI; SET a 2; SELECT 1; SET a 2; EXEC; GET a");
-        assert!(answers.contains("-CROSSSLOT A transaction cannot use both"), "{answers}");
-        assert!(answers.ends_with("because of previous errors. $1 1"), "{answers}");
+        let replies = ask(&mut three, 0, commands);
+        assert!(replies.ends_with("*6 +OK +PONG :1 +OK +OK *2 $1 5 $-1 +OK"), "{replies}");
+        let replies = ask(&mut three, 0, "MULTI; SET a 2; SELECT 1; SET a 2; EXEC; GET a");
+        assert!(replies.contains("-CROSSSLOT A transaction cannot use both"), "{replies}");
+        assert!(replies.ends_with("because of previous errors. $1 1"), "{replies}");
     }
 }
 
@@ -134,13 +134,13 @@ fn what_cannot_be_merged_is_refused_with_its_reason() {
     let mut three = start(1, 3, Limits::default());
     for command in ["SET a 1 NX", "WATCH a", "LPUSH l x", "BLPOP l 0", "RENAME a b", "CHANGES 1 0"]
     {
-        let answer = ask(&mut three, 0, command);
-        assert!(answer.contains("is not available in an eventual keyspace: "), "{answer}");
+        let reply = ask(&mut three, 0, command);
+        assert!(reply.contains("is not available in an eventual keyspace: "), "{reply}");
     }
-    let answers = ask(&mut three, 0, "MULTI; SET a 1; SPOP s; EXEC; EXISTS a");
-    assert!(answers.ends_with("-EXECABORT Transaction discarded because of previous errors. :0"));
-    let answers = ask(&mut three, 1, "SELECT 1; SET a 1; COPY a b DB 2; COPY a b DB 3");
-    assert!(answers.ends_with("it copies a whole value :1"), "{answers}");
+    let replies = ask(&mut three, 0, "MULTI; SET a 1; SPOP s; EXEC; EXISTS a");
+    assert!(replies.ends_with("-EXECABORT Transaction discarded because of previous errors. :0"));
+    let replies = ask(&mut three, 1, "SELECT 1; SET a 1; COPY a b DB 2; COPY a b DB 3");
+    assert!(replies.ends_with("it copies a whole value :1"), "{replies}");
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn levels_and_wait_count_the_peers_that_have_a_write() {
     three.stop(1);
     assert_eq!(ask(&mut three, 0, "INCR a"), "", "it is applied here, and no peer reports it");
     three.run(5_000 * MS);
-    assert!(three.nodes[0].events.iter().any(|it| matches!(it, Event::AnswerLost { .. })));
+    assert!(three.nodes[0].events.iter().any(|it| matches!(it, Event::ReplyLost { .. })));
 }
 
 #[test]
@@ -185,17 +185,17 @@ fn a_node_that_reaches_no_replica_stands_in_and_hands_over() {
 
 #[test]
 fn a_forwarded_increment_is_not_sent_twice_but_a_set_is() {
-    for (command, answer, lost) in [("SET a 1", "+OK", 0), ("INCR a", LOST, 1)] {
+    for (command, reply, lost) in [("SET a 1", "+OK", 0), ("INCR a", LOST, 1)] {
         let mut three = start(1, 2, Limits::default());
         let at = outsider(&three);
-        three.nodes[at].misses = Some("Answer");
+        three.nodes[at].misses = Some("ForwardReply");
         three.command(at, &command.split(' ').collect::<Vec<_>>());
         three.run(100 * MS);
         three.nodes[at].misses = None;
         three.run(3_000 * MS);
-        assert_eq!(three.answers(at).trim_end(), answer);
+        assert_eq!(three.replies(at).trim_end(), reply);
         let events = three.nodes[at].events.iter();
-        assert_eq!(events.filter(|it| matches!(it, Event::AnswerLost { .. })).count(), lost);
+        assert_eq!(events.filter(|it| matches!(it, Event::ReplyLost { .. })).count(), lost);
         assert_eq!(ask(&mut three, (at + 1) % 3, "GET a"), "$1 1");
     }
 }
@@ -242,7 +242,7 @@ fn equal_replicas_exchange_only_summaries_and_a_lost_batch_is_repaired_soon() {
         let pairs = (0..1_000).map(|at| format!("key{batch}:{at} value"));
         ask(&mut three, 0, &format!("MSET {}", pairs.collect::<Vec<_>>().join(" ")));
     }
-    let all = ["Summary", "BatchReply", "AskPiece", "PieceOfRange", "Piece"];
+    let all = ["Summary", "BatchReply", "AskChunk", "ChunkOfRange", "Fragment"];
     sent(&mut three, &all);
     three.run(30_000 * MS);
     let (count, bytes) = sent(&mut three, &all);
@@ -298,21 +298,21 @@ fn a_delayed_copy_of_a_repeated_set_does_not_overwrite_a_later_write() {
 }
 
 #[test]
-fn an_answer_that_outlasts_its_attempt_ends_a_read() {
+fn a_reply_that_outlasts_its_attempt_ends_a_read() {
     let mut three = start(1, 2, Limits::default());
     let at = outsider(&three);
     ask(&mut three, at, "SET a 1");
     three.nodes.iter_mut().for_each(|node| node.sent.clear());
-    three.nodes[at].misses = Some("Answer");
+    three.nodes[at].misses = Some("ForwardReply");
     assert_eq!(ask(&mut three, at, "GET a"), "");
     three.nodes[at].misses = None;
-    let is_answer = |bytes: &[u8]| frames(bytes).any(|frame| kind_of_frame(frame) == "Answer");
+    let is_reply = |bytes: &[u8]| frames(bytes).any(|frame| kind_of_frame(frame) == "ForwardReply");
     let sent = (0..3).flat_map(|from| three.nodes[from].sent.iter().map(move |it| (from, it)));
     let (from, first) =
-        sent.map(|(from, it)| (from, it.1.clone())).find(|it| is_answer(&it.1)).unwrap();
+        sent.map(|(from, it)| (from, it.1.clone())).find(|it| is_reply(&it.1)).unwrap();
     three.deliver(NodeId(from as u32 + 1), at, first);
     three.run(MS);
-    assert_eq!(three.answers(at), "$1\r\n1\r\n");
+    assert_eq!(three.replies(at), "$1\r\n1\r\n");
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn wait_ends_after_a_refused_write_and_a_flush_keeps_its_level() {
     assert_eq!(ask(&mut three, 0, "CLIENT ACK all; FLUSHALL"), "+OK");
     three.nodes[2].misses = None;
     three.run(2_900 * MS);
-    assert_eq!(three.answers(0), "+OK\r\n");
+    assert_eq!(three.replies(0), "+OK\r\n");
 }
 
 #[test]
@@ -353,7 +353,7 @@ fn pipelined_appends_share_the_records_of_a_long_string() {
     three.run(100 * MS);
     let bytes: usize = three.nodes[0].sent.iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(bytes < 10 * 2 * 50_000, "{bytes} bytes for two peers");
-    assert!(three.answers(0).ends_with(":50100\r\n:100\r\n"));
+    assert!(three.replies(0).ends_with(":50100\r\n:100\r\n"));
     assert_eq!(ask(&mut three, 1, "STRLEN k; GET n"), ":50100 $3 100");
 }
 
@@ -392,11 +392,11 @@ fn a_deep_pipeline_of_costly_writes_takes_turns_with_other_clients() {
         three.turn(at, |turn| turn.client_opened(modest));
         three.request(at, modest, &["SET", "a", "1"]);
         three.run(600 * MS);
-        assert_eq!(three.answers_to(at, modest), "+OK\r\n");
-        let early = three.answers(at);
+        assert_eq!(three.replies_to(at, modest), "+OK\r\n");
+        let early = three.replies(at);
         assert!(early.lines().count() < 100, "each batch is bounded: {early}");
         three.run(20_000 * MS);
-        assert_eq!(early + &three.answers(at), ":20000\r\n".repeat(200));
+        assert_eq!(early + &three.replies(at), ":20000\r\n".repeat(200));
     }
 }
 

@@ -3,8 +3,8 @@
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::command::connection::Buffered;
 use driftless_core::config::Limits;
+use driftless_core::headroom::{Capacity, Policy, Usage};
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::{ClientId, Event, PartitionId};
 
 use crate::three_nodes::three::{MS, Node, Three};
@@ -53,7 +53,7 @@ fn fill(three: &mut Three, at: usize, count: usize) {
         three.run(20 * MS);
     }
     three.run(1_000 * MS);
-    assert_eq!(three.answers(at), "+OK\r\n".repeat(count));
+    assert_eq!(three.replies(at), "+OK\r\n".repeat(count));
 }
 
 fn assert_equal(three: &Three, partitions: u32) {
@@ -92,7 +92,7 @@ fn writes_in_flight_get_oom_on_all_replicas_alike() {
             }
         }
         three.run(2_000 * MS);
-        let replies = [0, 1, 2].map(|at| three.answers(at)).concat();
+        let replies = [0, 1, 2].map(|at| three.replies(at)).concat();
         let [copied, refused] = [":1\r\n", "OOM "].map(|reply| replies.matches(reply).count());
         assert_eq!(copied + refused, 90, "{replies}");
         assert!((MAXMEMORY..HARD_LIMIT + MB).contains(&used(&three, 0)), "{kind}: {copied} copies");
@@ -123,7 +123,7 @@ fn a_transaction_beyond_its_quota_changes_nothing() {
         }
     }
     three.run(2_000 * MS);
-    let copies = 60 - three.answers(at).matches("-EXECABORT").count();
+    let copies = 60 - three.replies(at).matches("-EXECABORT").count();
     assert!((10..60).contains(&copies), "{copies} copies");
     assert_eq!(three.ask(at, &["GET", "count"]), format!("$2\r\n{copies}\r\n"));
     assert_eq!(three.ask(at, &["DBSIZE"]), format!(":{}\r\n", copies + 2));
@@ -167,7 +167,7 @@ fn the_writers_of_a_leader_leave_room_in_its_log_for_other_nodes() {
     three.command(other, &["SET", "small", "1"]);
     three.run(1_000 * MS);
     assert!(!three.nodes[first].pipeline.is_empty(), "the leader is still busy");
-    assert_eq!(three.answers(other), "+OK\r\n");
+    assert_eq!(three.replies(other), "+OK\r\n");
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn forwarded_commands_wait_for_room_in_their_link() {
     assert!(three.nodes[other].sent.iter().all(|(_, bytes)| bytes.len() < 10_000));
     three.nodes[other].unsent = 0;
     three.run(500 * MS);
-    assert_eq!(three.answers(other), "+OK\r\n");
+    assert_eq!(three.replies(other), "+OK\r\n");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_queue_of_long_writes_is_not_sent_again_for_each_of_them() {
     three.sync_takes = 5 * MS;
     (0..30).for_each(|_| three.command(other, &["SET", "k", &"x".repeat(VALUE)]));
     three.run(3_000 * MS);
-    assert_eq!(three.answers(other), "+OK\r\n".repeat(30));
+    assert_eq!(three.replies(other), "+OK\r\n".repeat(30));
     let sent: usize = three.nodes[other].sent.iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(sent < 3 * 30 * VALUE, "{sent} bytes");
 }
@@ -222,14 +222,14 @@ fn an_evicted_client_learns_that_its_open_write_may_be_applied() {
     three.request(0, ClientId(1), &["CONFIG", "SET", "maxmemory-clients", "100kb"]);
     three.run(1_000 * MS);
     assert_eq!(three.nodes[0].closed, [ClientId(0)]);
-    assert_eq!(three.answers_to(0, ClientId(0)).matches("-UNKNOWN").count(), 2);
+    assert_eq!(three.replies_to(0, ClientId(0)).matches("-UNKNOWN").count(), 2);
 }
 
 /// Gives the clients of a node 1 MB, and opens two more of them.
 fn crowd(three: &mut Three, at: usize) -> [ClientId; 2] {
     three.command(at, &["CONFIG", "SET", "maxmemory-clients", "1mb"]);
     three.run(1_000 * MS);
-    three.answers(at);
+    three.replies(at);
     [1, 2].map(|id| {
         three.turn(at, |turn| turn.client_opened(ClientId(id)));
         ClientId(id)
@@ -253,7 +253,7 @@ fn a_modest_client_gets_a_small_reply_while_others_fill_the_share() {
     for at in 0..3 {
         three.command(at, &["GET", "k"]);
         three.run(100 * MS);
-        assert_eq!(three.answers(at), format!("$2000\r\n{value}\r\n"));
+        assert_eq!(three.replies(at), format!("$2000\r\n{value}\r\n"));
     }
     assert_eq!(three.nodes[full].closed, []);
 }
@@ -272,7 +272,7 @@ fn a_busy_reader_does_not_shield_a_transaction_that_fills_the_share() {
         three.run(100 * MS);
     }
     assert_eq!(three.nodes[0].closed, [hoarder]);
-    assert_eq!(three.answers_to(0, ClientId(0)), "+OK\r\n");
+    assert_eq!(three.replies_to(0, ClientId(0)), "+OK\r\n");
 }
 
 #[test]
@@ -285,10 +285,10 @@ fn small_scripts_stay_pipelined_and_large_ones_wait_for_their_quota() {
         let words = ["EVAL", script, "2", "0:0", "k"];
         three.command(0, &words);
         three.run(100 * MS);
-        three.answers(0);
+        three.replies(0);
         (0..100).for_each(|_| three.command(0, &words));
         three.run(millis * MS);
-        assert_eq!(three.answers(0).matches(":1\r\n").count(), 100, "{script}");
+        assert_eq!(three.replies(0).matches(":1\r\n").count(), 100, "{script}");
     }
 }
 
@@ -298,8 +298,8 @@ fn the_logs_of_all_partitions_have_one_share() {
     fill(&mut three, 0, 16);
     for node in &three.nodes {
         let logs = (0..=16).map(|id| node.engine.view(PartitionId(id)).unwrap().log_bytes as usize);
-        assert_eq!(logs.sum::<usize>(), node.engine.books().held(Holder::Log));
-        assert!(node.engine.books().held(Holder::Log) <= MB);
+        assert_eq!(logs.sum::<usize>(), node.engine.accounts().held(Holder::Log));
+        assert!(node.engine.accounts().held(Holder::Log) <= MB);
     }
 }
 

@@ -10,7 +10,7 @@ fn check(three: &mut Three, at: usize, story: &str) {
         let words: Vec<_> = command.split(' ').map(|word| word.replace('~', " ")).collect();
         three.command(at, &words.iter().map(String::as_str).collect::<Vec<_>>());
         three.run(200 * MS);
-        assert_eq!(three.answers(at).trim_end().replace("\r\n", " "), wanted, "{command}");
+        assert_eq!(three.replies(at).trim_end().replace("\r\n", " "), wanted, "{command}");
     }
 }
 
@@ -64,7 +64,7 @@ fn a_tracking_client_hears_of_a_changed_document() {
     for write in ["JSON.ARRAPPEND d . 2 -> :2", "JSON.DEL d -> :1"] {
         check(&mut three, 0, "JSON.GET d [0] -> $1 1");
         check(&mut three, 1, write);
-        assert_eq!(three.answers(0), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nd\r\n", "{write}");
+        assert_eq!(three.replies(0), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nd\r\n", "{write}");
     }
 }
 

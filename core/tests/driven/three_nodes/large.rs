@@ -1,4 +1,4 @@
-//! Large answers, commands, entries and snapshots are sent in pieces.
+//! Large replies, commands, entries and snapshots are sent in chunks.
 
 use driftless_core::config::Limits;
 use driftless_core::engine::describe_frames;
@@ -12,7 +12,7 @@ fn leader(three: &Three) -> usize {
 }
 
 /// The most bytes that one turn of a node sent to another one.
-fn most_sent(three: &Three, at: usize) -> usize {
+fn max_sent(three: &Three, at: usize) -> usize {
     three.nodes[at].sent.iter().map(|(_, bytes)| bytes.len()).max().unwrap_or(0)
 }
 
@@ -42,35 +42,35 @@ fn pipeline_of_large_reads(at_leader: bool) -> (Three, usize, usize) {
 }
 
 #[test]
-fn a_pipeline_of_large_reads_is_answered_in_pieces() {
+fn a_pipeline_of_large_reads_is_answered_in_chunks() {
     for at_leader in [false, true] {
         let (mut three, at, leader) = pipeline_of_large_reads(at_leader);
         three.run(20_000 * MS);
-        let answers = three.answers(at);
+        let replies = three.replies(at);
         let large = format!("${LARGE}\r\n{}\r\n", "x".repeat(LARGE));
         assert!(
-            answers == "$-1\r\n".repeat(2_000) + &large.repeat(COUNT),
+            replies == "$-1\r\n".repeat(2_000) + &large.repeat(COUNT),
             "all answers arrive in order"
         );
-        let most = (1 << 20) + 2 * LARGE;
-        assert!(most_sent(&three, leader) < most, "{}", most_sent(&three, leader));
-        // Answers to reads that were requested while answers were small may arrive together.
-        assert!(three.nodes[at].most_replied < most, "{}", three.nodes[at].most_replied);
+        let max = (1 << 20) + 2 * LARGE;
+        assert!(max_sent(&three, leader) < max, "{}", max_sent(&three, leader));
+        // Replies to reads that were requested while answers were small may arrive together.
+        assert!(three.nodes[at].max_replied < max, "{}", three.nodes[at].max_replied);
     }
 }
 
 #[test]
-fn a_leader_reads_nothing_for_a_node_that_accepts_no_answers() {
+fn a_leader_reads_nothing_for_a_node_that_accepts_no_replies() {
     let (mut three, at, leader) = pipeline_of_large_reads(false);
     three.nodes[leader].unsent = 1 << 30;
     three.run(1_000 * MS);
-    assert_eq!(three.answers(at), "", "the leader refused the reads, and they were not dropped");
+    assert_eq!(three.replies(at), "", "the leader refused the reads, and they were not dropped");
     let third = 3 - at - leader;
     assert_eq!(three.ask(leader, &["INCR", "n"]), ":1\r\n", "other clients are served");
     three.nodes[leader].unsent = 0;
-    assert!(most_sent(&three, third) < 64 << 10);
+    assert!(max_sent(&three, third) < 64 << 10);
     three.run(20_000 * MS);
-    assert_eq!(three.answers(at).len(), 2_000 * 5 + COUNT * (LARGE + 10));
+    assert_eq!(three.replies(at).len(), 2_000 * 5 + COUNT * (LARGE + 10));
 }
 
 /// Limits of about a hundredth of the defaults.
@@ -105,7 +105,7 @@ fn digest(three: &Three, at: usize) -> u128 {
 }
 
 #[test]
-fn a_restarted_replica_gets_a_large_value_in_pieces() {
+fn a_restarted_replica_gets_a_large_value_in_chunks() {
     let mut three = Three::with(1, small_limits());
     three.run(15_000 * MS);
     let leader = leader(&three);
@@ -128,7 +128,7 @@ fn a_restarted_replica_gets_a_large_value_in_pieces() {
     three.run(5_000 * MS);
     assert_eq!(digest(&three, away), digest(&three, leader), "the replica has all keys again");
     assert_eq!(term(&three), before, "there was no election");
-    assert!(most_sent(&three, leader) < A_TURN, "{}", most_sent(&three, leader));
+    assert!(max_sent(&three, leader) < A_TURN, "{}", max_sent(&three, leader));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn the_turn_that_copies_a_very_large_command_proposes_no_part_of_it() {
 }
 
 #[test]
-fn a_large_command_is_sent_in_pieces_and_applied_atomically() {
+fn a_large_command_is_sent_in_chunks_and_applied_atomically() {
     for at_leader in [true, false] {
         let mut three = Three::with(1, small_limits());
         three.run(15_000 * MS);
@@ -169,11 +169,11 @@ fn a_large_command_is_sent_in_pieces_and_applied_atomically() {
         }
         three.run(10_000 * MS);
         let expected = "+OK\r\n$5\r\nsmall\r\n:1000001\r\n:1000001\r\n+OK\r\n$2\r\nvx\r\n";
-        assert_eq!(three.answers(at), expected);
+        assert_eq!(three.replies(at), expected);
         assert_eq!(three.ask(at, &["GET", "a"]), format!("$1000001\r\n{large}x\r\n"));
         for node in 0..3 {
             assert_eq!(digest(&three, node), digest(&three, leader));
-            assert!(most_sent(&three, node) < A_TURN, "{}", most_sent(&three, node));
+            assert!(max_sent(&three, node) < A_TURN, "{}", max_sent(&three, node));
         }
         assert_eq!(term(&three), before, "there was no election");
     }
@@ -194,7 +194,7 @@ fn a_large_command_is_applied_at_most_once_if_the_leader_dies() {
         three.run(after * MS);
         three.stop(old);
         three.run(10_000 * MS);
-        assert_eq!(three.answers(other), ":1000001\r\n", "after {after} ms");
+        assert_eq!(three.replies(other), ":1000001\r\n", "after {after} ms");
         three.start(old);
         three.run(10_000 * MS);
         let leads = |node: &&crate::three_nodes::three::Node| {
@@ -227,7 +227,7 @@ fn a_turn_copies_a_chunk_however_many_partitions_need_a_snapshot() {
     three.run(5_000 * MS);
     let sent: usize = three.nodes[leader].sent.iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(sent > 200_000, "{sent} bytes of snapshots");
-    assert!(most_sent(&three, leader) < 6 << 10, "{}", most_sent(&three, leader));
+    assert!(max_sent(&three, leader) < 6 << 10, "{}", max_sent(&three, leader));
 }
 
 #[test]
@@ -242,8 +242,8 @@ fn a_turn_writes_a_chunk_however_many_partitions_make_a_snapshot() {
     three.run(5_000 * MS);
     let made = |event: &&Event| matches!(event, Event::SnapshotMade { .. });
     assert!(three.nodes[0].events.iter().filter(made).count() >= 16);
-    let most = three.nodes[0].most_snapshots;
-    assert!((1 << 10..6 << 10).contains(&most), "{most} bytes");
+    let max = three.nodes[0].max_snapshots;
+    assert!((1 << 10..6 << 10).contains(&max), "{max} bytes");
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn a_command_behind_many_bytes_is_not_repeated_early() {
 }
 
 #[test]
-fn the_cached_replies_of_a_snapshot_are_sent_in_pieces() {
+fn the_cached_replies_of_a_snapshot_are_sent_in_chunks() {
     let mut three = Three::with_founders(3, 1, Limits { log_bytes: 4096, ..Limits::default() }, 3);
     three.run(15_000 * MS);
     let leader = leader(&three);
@@ -308,9 +308,9 @@ fn the_cached_replies_of_a_snapshot_are_sent_in_pieces() {
     three.start(away);
     three.run(1_000 * MS);
     let view = three.nodes[away].engine.view(PartitionId(1)).expect("it has all partitions");
-    assert!(view.answer_bytes() > 1 << 20);
+    assert!(view.reply_bytes() > 1 << 20);
     assert!(
         three.nodes[away].events.iter().any(|it| matches!(it, Event::SnapshotInstalled { .. }))
     );
-    assert!(most_sent(&three, leader) < 256 << 10, "{}", most_sent(&three, leader));
+    assert!(max_sent(&three, leader) < 256 << 10, "{}", max_sent(&three, leader));
 }

@@ -4,8 +4,8 @@ use std::cell::Cell;
 
 use driftless_core::budget::{Budget, Heap, Held, Holder};
 use driftless_core::config::Limits;
+use driftless_core::headroom::{Capacity, Policy, Usage};
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::{ClientId, NodeId, PartitionId, Role};
 
 use crate::three_nodes::three::{MS, Three};
@@ -63,21 +63,21 @@ fn leader(three: &Three) -> usize {
     views.position(|view| view.is_some_and(|it| it.role == Role::Leader)).expect("one leads")
 }
 
-/// A heap that has used this much of its 256 MB, all of it in the books.
+/// A heap that has used this much of its 256 MB, all of it in the accounts.
 fn set_heap(three: &mut Three, at: usize, held: usize) {
     let heap = Heap::new(PROCESS, held, Held::default().with(Holder::Input, held));
     three.turn(at, |turn| turn.heap(heap));
 }
 
 /// Runs the cluster, and returns the most bytes that were arriving at one node.
-fn most_arriving(three: &mut Three, span: u64) -> usize {
-    let most = Cell::new(0);
+fn max_arriving(three: &mut Three, span: u64) -> usize {
+    let max = Cell::new(0);
     three.run_while(span, |three| {
         let all = three.nodes.iter().map(|node| node.engine.arriving_bytes());
-        most.set(all.fold(most.get(), usize::max));
+        max.set(all.fold(max.get(), usize::max));
         true
     });
-    most.get()
+    max.get()
 }
 
 #[test]
@@ -88,9 +88,9 @@ fn large_commands_of_many_nodes_arrive_one_at_a_time_and_run_once() {
     for mut three in clusters {
         let count = three.nodes.len();
         (0..count).for_each(|at| three.command(at, &["APPEND", "k", &"x".repeat(VALUE)]));
-        let most = most_arriving(&mut three, 3_000 * MS);
-        assert!((VALUE..VALUE + SHARE).contains(&most), "{most} bytes");
-        let mut replies: Vec<_> = (0..count).map(|at| three.answers(at)).collect();
+        let max = max_arriving(&mut three, 3_000 * MS);
+        assert!((VALUE..VALUE + SHARE).contains(&max), "{max} bytes");
+        let mut replies: Vec<_> = (0..count).map(|at| three.replies(at)).collect();
         replies.sort();
         let lengths: Vec<_> = (1..=count).map(|it| format!(":{}\r\n", it * VALUE)).collect();
         assert_eq!(replies, lengths);
@@ -106,33 +106,33 @@ fn a_sender_that_dies_within_a_large_command_keeps_no_other_out() {
         three.command(dying, &["SET", "k", &"x".repeat(VALUE)]);
         three.run_while(100 * MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
         three.stop(dying);
-        assert!(most_arriving(&mut three, MS) >= VALUE);
+        assert!(max_arriving(&mut three, MS) >= VALUE);
         assert_eq!(three.ask(other, &["SET", "k", &"y".repeat(VALUE)]), "+OK\r\n");
     }
 }
 
 #[test]
-fn a_command_whose_pieces_end_is_freed_although_its_sender_lives() {
+fn a_command_whose_chunks_end_is_freed_although_its_sender_lives() {
     let mut three = limited(Three::new(1));
     let first = leader(&three);
     let other = (leader(&three) + 1) % 3;
     three.command(other, &["SET", "k", &"x".repeat(VALUE)]);
     three.run_while(MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
-    three.nodes[first].misses = Some("Piece(");
-    assert!(most_arriving(&mut three, 6_000 * MS) >= VALUE);
+    three.nodes[first].misses = Some("Fragment(");
+    assert!(max_arriving(&mut three, 6_000 * MS) >= VALUE);
     assert_eq!(three.nodes[first].engine.arriving_bytes(), 0);
 }
 
 #[test]
-fn the_pieces_behind_a_lost_one_do_not_pile_up() {
+fn the_chunks_behind_a_lost_one_do_not_pile_up() {
     let mut three = limited(Three::new(1));
     let first = leader(&three);
     let other = (leader(&three) + 1) % 3;
     three.command(other, &["SET", "k", &"x".repeat(8 * MB)]);
     three.run_while(MS, |three| three.nodes[first].engine.arriving_bytes() == 0);
     three.reset(first, NodeId(other as u32 + 1));
-    let most = most_arriving(&mut three, 50 * MS);
-    assert!((MB..=2 * MB).contains(&most), "{most} bytes");
+    let max = max_arriving(&mut three, 50 * MS);
+    assert!((MB..=2 * MB).contains(&max), "{max} bytes");
 }
 
 #[test]
@@ -146,17 +146,17 @@ fn a_node_that_is_nearly_out_of_memory_finishes_a_large_write_before_it_receives
         three.run(MS);
     }
     set_heap(&mut three, first, 230 * MB);
-    assert_eq!(most_arriving(&mut three, 150 * MS), 0);
+    assert_eq!(max_arriving(&mut three, 150 * MS), 0);
     set_heap(&mut three, first, 100 * MB);
     three.run(3_000 * MS);
-    assert_eq!(three.answers(other), "+OK\r\n");
+    assert_eq!(three.replies(other), "+OK\r\n");
 }
 
 #[test]
 fn commands_without_permits_arrive_side_by_side_far_below_the_largest_size() {
     let mut three = without_permits(Three::new(1));
     (0..3).for_each(|at| three.command(at, &["SET", "k", &"x".repeat(VALUE)]));
-    assert!(most_arriving(&mut three, 1_000 * MS) > 2 * VALUE);
+    assert!(max_arriving(&mut three, 1_000 * MS) > 2 * VALUE);
 }
 
 #[test]
@@ -170,12 +170,12 @@ fn large_writes_that_have_waited_for_a_lock_enter_the_log_one_at_a_time() {
     three.run(50 * MS);
     (0..3).for_each(|at| three.command(at, &["SET", "a", &"x".repeat(VALUE)]));
     three.run(4_000 * MS);
-    assert!(three.answers_to(0, ClientId(1)).ends_with("*2\r\n:1\r\n:1\r\n"));
+    assert!(three.replies_to(0, ClientId(1)).ends_with("*2\r\n:1\r\n:1\r\n"));
     for at in 0..3 {
-        assert_eq!(three.answers(at), "+OK\r\n");
+        assert_eq!(three.replies(at), "+OK\r\n");
         // The batch, and its parts.
-        let most = three.nodes[at].engine.books().most_held(Holder::Log);
-        assert!(most < 2 * VALUE + SHARE, "{most} bytes");
+        let max = three.nodes[at].engine.accounts().max_held(Holder::Log);
+        assert!(max < 2 * VALUE + SHARE, "{max} bytes");
     }
 }
 
@@ -191,10 +191,10 @@ fn a_large_reply_leaves_the_last_memory_to_a_large_write() {
     three.turn(first, |turn| turn.client_opened(ClientId(1)));
     three.request(first, ClientId(1), &["GET", "read"]);
     three.run(100 * MS);
-    assert_eq!(three.answers_to(first, ClientId(1)).len(), 0);
+    assert_eq!(three.replies_to(first, ClientId(1)).len(), 0);
     three.run(2_000 * MS);
-    assert_eq!(three.answers_to(first, ClientId(1)).len(), "$4194304\r\n\r\n".len() + 4 * MB);
-    assert_eq!(three.answers(first), "+OK\r\n");
+    assert_eq!(three.replies_to(first, ClientId(1)).len(), "$4194304\r\n\r\n".len() + 4 * MB);
+    assert_eq!(three.replies(first), "+OK\r\n");
 }
 
 #[test]
@@ -218,10 +218,10 @@ fn reads_that_repeat_a_key_stay_within_the_share() {
         three.request(0, client, &words);
     }
     three.run(1_000 * MS);
-    let most = three.nodes[0].engine.books().most_held(Holder::Replies);
-    assert!(most < 2 * VALUE, "{most} bytes");
+    let max = three.nodes[0].engine.accounts().max_held(Holder::Replies);
+    assert!(max < 2 * VALUE, "{max} bytes");
     for client in (1..=20).map(ClientId) {
-        let answer = three.answers_to(0, client);
-        assert!(answer.len() > 500_000 || answer.starts_with("-TRYAGAIN"), "{client:?}: {answer}");
+        let reply = three.replies_to(0, client);
+        assert!(reply.len() > 500_000 || reply.starts_with("-TRYAGAIN"), "{client:?}: {reply}");
     }
 }

@@ -131,7 +131,7 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
     restart(&mut three, 1);
     // Enough that each partition has commands in flight when its leader changes.
     let each = 6;
-    let mut answered = [0; 3];
+    let mut replied = [0; 3];
     let mut asked = 0;
     let mut slowest = 0;
     while leaders(&three) != preferred(&three) {
@@ -143,11 +143,11 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
             }
         }
         three.run(MS);
-        for (at, answered) in answered.iter_mut().enumerate() {
-            let answers = three.answers(at);
-            assert!(!answers.contains('-'), "node {} after {asked} ms: {answers:?}", at + 1);
-            *answered += answers.lines().count();
-            slowest = slowest.max(asked - *answered / each);
+        for (at, replied) in replied.iter_mut().enumerate() {
+            let replies = three.replies(at);
+            assert!(!replies.contains('-'), "node {} after {asked} ms: {replies:?}", at + 1);
+            *replied += replies.lines().count();
+            slowest = slowest.max(asked - *replied / each);
         }
     }
     assert!(asked > 4_000, "the node must be healthy for a while first");
@@ -159,7 +159,7 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
 /// Whether a node reports that a leader serves each partition. Both reports must agree.
 fn is_healthy(three: &mut Three, at: usize) -> bool {
     three.command(at, &["CLUSTER", "INFO"]);
-    let is_ok = three.answers(at).contains("cluster_state:ok");
+    let is_ok = three.replies(at).contains("cluster_state:ok");
     let mut views =
         three.placement.each_partition().filter_map(|id| three.nodes[at].engine.view(id));
     let serves = views.all(|it| (it.commits() && it.has_caught_up()) || it.is_in_handover());
@@ -221,7 +221,7 @@ fn a_refusal_ends_its_attempt_even_if_its_command_is_done() {
     let [(_, first), (_, second)] = sent.try_into().expect("two attempts");
     three.deliver(from, leader, first);
     three.run(50 * MS);
-    assert_eq!(three.answers(follower), "+OK\r\n");
+    assert_eq!(three.replies(follower), "+OK\r\n");
     // The leader refuses the second attempt, because too many bytes wait for the follower.
     three.turn(leader, |turn| {
         turn.peer_unsent(from, 1 << 30);
@@ -231,7 +231,7 @@ fn a_refusal_ends_its_attempt_even_if_its_command_is_done() {
     three.run(100 * MS);
     three.command(follower, &["SET", "a", "2"]);
     three.run(50 * MS);
-    assert_eq!(three.answers(follower), "+OK\r\n");
+    assert_eq!(three.replies(follower), "+OK\r\n");
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn with_clients_at_all_nodes_no_leader_moves_in_an_hour() {
             (0..commands).for_each(|_| three.command(at, &["GET", "k"]));
         }
         three.run(SECOND);
-        assert_eq!([0, 1, 2].map(|at| three.answers(at)).concat(), "$-1\r\n".repeat(12));
+        assert_eq!([0, 1, 2].map(|at| three.replies(at)).concat(), "$-1\r\n".repeat(12));
     }
     assert_eq!(terms(&three), before);
 

@@ -48,9 +48,9 @@ fn long_commands_work_at_every_node() {
         three.work_takes = 3_000 * MS;
         three.command(at, &["LRANGE", "list", "0", "-1"]);
         three.command(at, &["LLEN", "list"]);
-        // The node that asked decodes the answer of the leader on another thread as well.
+        // The node that asked decodes the reply of the leader on another thread as well.
         three.run(7_000 * MS);
-        assert_eq!(three.answers(at), format!("*80\r\n{all}:80\r\n"), "node {at}");
+        assert_eq!(three.replies(at), format!("*80\r\n{all}:80\r\n"), "node {at}");
         three.work_takes = 0;
         assert_eq!(three.ask(at, &["SORT", "list", "STORE", "sorted"]), ":80\r\n");
         assert_eq!(three.ask(at, &["LREM", "sorted", "0", "7"]), ":1\r\n");
@@ -75,13 +75,13 @@ fn while_a_long_write_runs_only_writes_of_its_partition_wait() {
     three.turn(leader, |turn| turn.client_opened(other));
     three.request(leader, other, &["GET", "other"]);
     three.run(10 * MS);
-    assert_eq!(three.answers_to(leader, other), "$1\r\n1\r\n", "reads of other keys go on");
+    assert_eq!(three.replies_to(leader, other), "$1\r\n1\r\n", "reads of other keys go on");
     three.request(leader, other, &["SET", "other", "2"]);
     three.run(1_000 * MS);
-    assert_eq!(three.answers_to(leader, other), "", "writes wait");
+    assert_eq!(three.replies_to(leader, other), "", "writes wait");
     three.run(9_000 * MS);
-    assert_eq!(three.answers_to(leader, other), "+OK\r\n");
-    assert_eq!(three.answers(leader), ":80\r\n");
+    assert_eq!(three.replies_to(leader, other), "+OK\r\n");
+    assert_eq!(three.replies(leader), ":80\r\n");
     let view = three.nodes[leader].engine.view(PARTITION);
     assert_eq!(view.map(|view| view.term), term, "its leader stayed");
     check_equal(&three);
@@ -124,10 +124,10 @@ fn writes_beyond_the_limit_of_a_turn_wait_for_the_next() {
     let words = ["RPUSH", "list"].into_iter().chain(["x"; 12]).map(String::from).collect();
     three.nodes[leader].pipeline.extend(std::iter::repeat_n(words, COUNT));
     three.run(2_000 * MS);
-    let answer = |number| format!(":{}\r\n", number * 12);
-    let answers = (1..=COUNT).map(answer).collect::<Vec<_>>().concat();
-    assert_eq!(three.answers(leader), answers);
-    let most = three.nodes[leader].most_replied;
-    assert!(most <= 5 * ":1200\r\n".len(), "a turn has answered with {most} bytes");
+    let reply = |number| format!(":{}\r\n", number * 12);
+    let replies = (1..=COUNT).map(reply).collect::<Vec<_>>().concat();
+    assert_eq!(three.replies(leader), replies);
+    let max = three.nodes[leader].max_replied;
+    assert!(max <= 5 * ":1200\r\n".len(), "a turn has answered with {max} bytes");
     check_equal(&three);
 }

@@ -27,19 +27,19 @@ fn a_push_or_a_message_overtakes_an_earlier_write_unless_pipelines_are_ordered()
             [("LPUSH", ":1\r\n".into()), ("PUBLISH", push(&["message", queue, job]))]
         {
             three.ask(0, &["DEL", job, queue]);
-            three.nodes[1].misses = Some("Forward");
+            three.nodes[1].misses = Some("Forward(");
             three.command(0, &["SET", job, "data"]);
             three.command(0, &[command, queue, job]);
             three.run(20 * MS);
             three.command(2, &["LLEN", queue]);
             three.command(1, &["EXISTS", job]);
             three.run(20 * MS);
-            assert_eq!(three.answers(1), ":0\r\n", "the job is still on its way");
-            assert_eq!(three.answers(2).contains(&news), overtakes, "{command}");
+            assert_eq!(three.replies(1), ":0\r\n", "the job is still on its way");
+            assert_eq!(three.replies(2).contains(&news), overtakes, "{command}");
             three.nodes[1].misses = None;
             three.run(2_000 * MS);
-            assert_eq!(three.answers(0), "+OK\r\n:1\r\n");
-            three.answers(2);
+            assert_eq!(three.replies(0), "+OK\r\n:1\r\n");
+            three.replies(2);
         }
     }
 }
@@ -53,5 +53,5 @@ fn ordered_writes_to_one_partition_stay_pipelined() {
     }
     assert_eq!(three.nodes[0].pipeline.len(), 1, "only the last one waits");
     three.run(100 * MS);
-    assert_eq!(three.answers(0), ":1\r\n$1\r\nx\r\n:1\r\n:1\r\n");
+    assert_eq!(three.replies(0), ":1\r\n$1\r\nx\r\n:1\r\n:1\r\n");
 }

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 
 use driftless_core::config::Limits;
+use driftless_core::headroom::{Capacity, Policy, Usage};
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::room::{Capacity, Policy, Usage};
 use driftless_core::store::{Store, Version};
 use driftless_core::{Key, Keyspace, PartitionId, WallTime};
 
@@ -43,7 +43,7 @@ fn fill(three: &mut Three, at: usize, prefix: &str, count: usize, rest: &[&str])
     send(three, at, prefix, 0..count, rest);
     three.run_while(10_000 * MS, |it| !it.nodes[at].pipeline.is_empty());
     three.run(1_000 * MS);
-    assert_eq!(three.answers(at).matches("+OK").count(), count);
+    assert_eq!(three.replies(at).matches("+OK").count(), count);
 }
 
 fn fill_large(three: &mut Three, at: usize) {
@@ -61,23 +61,23 @@ fn limit_memory(three: &mut Three, bytes: usize, policy: Policy) {
 struct Progress {
     /// From its first step to its last.
     round_trips: u64,
-    most_in_a_turn: u64,
+    max_in_a_turn: u64,
 }
 
 /// Runs until a count has reached its goal.
 fn follow(three: &mut Three, goal: u64, count: impl Fn(&Three) -> u64) -> Progress {
     let last = Cell::new(count(three));
-    let most = Cell::new(0);
+    let max = Cell::new(0);
     let begun = Cell::new(None);
     three.run_while(60_000 * MS, |three| {
         let step = count(three).saturating_sub(last.replace(count(three)));
-        most.set(most.get().max(step));
+        max.set(max.get().max(step));
         begun.set(begun.get().or((step > 0).then_some(three.now)));
         last.get() < goal
     });
     assert!(last.get() >= goal, "{} of {goal}", last.get());
     let took = three.now - begun.get().expect("it has made a step");
-    Progress { round_trips: took.div_ceil(ROUND_TRIP), most_in_a_turn: most.get() }
+    Progress { round_trips: took.div_ceil(ROUND_TRIP), max_in_a_turn: max.get() }
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_backlog_of_expired_keys_takes_few_commits_and_many_turns() {
     let deadline = (1_700_000_000_000 + three.now / MS + 3_000).to_string();
     fill(&mut three, leader, "key", 20_000, &["v", "PXAT", &deadline]);
     let progress = follow(&mut three, 20_000, |it| it.nodes[leader].engine.counts().expired);
-    assert!(progress.round_trips <= 4 && progress.most_in_a_turn <= 512, "{progress:?}");
+    assert!(progress.round_trips <= 4 && progress.max_in_a_turn <= 512, "{progress:?}");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_large_excess_is_evicted_in_few_commits_and_many_turns() {
         fill(&mut three, leader, "key", 20_000, &[&"v".repeat(100), "EX", "3600"]);
         limit_memory(&mut three, MB, policy);
         let progress = follow(&mut three, 13_000, |it| it.nodes[leader].engine.counts().evicted);
-        assert!(progress.round_trips <= 10 && progress.most_in_a_turn <= 512, "{progress:?}");
+        assert!(progress.round_trips <= 10 && progress.max_in_a_turn <= 512, "{progress:?}");
         three.run(2_000 * MS);
         let kept = three.nodes[leader].engine.usage().data as usize;
         assert!((MB / 2..MB).contains(&kept), "{policy:?} keeps {kept} bytes");
@@ -149,7 +149,7 @@ fn a_resharding_has_many_imports_on_their_way() {
     let progress = follow(&mut three, LARGE_KEYS as u64, |it| copied(it, leader));
     assert!(progress.round_trips <= 16, "{progress:?}");
     three.run(3_000 * MS);
-    three.answers(leader);
+    three.replies(leader);
     assert_eq!(three.ask(leader, &["DBSIZE"]), format!(":{LARGE_KEYS}\r\n"));
 }
 
@@ -184,16 +184,16 @@ fn back_up(deaf_after: Option<usize>) -> u64 {
             three.nodes[follower].misses = None;
         }
         three.command(follower, &["BACKUP", "NEXT"]);
-        let mut answer = three.answer_bytes(follower);
-        while answer.is_empty() {
+        let mut reply = three.reply_bytes(follower);
+        while reply.is_empty() {
             three.run(MS);
-            answer = three.answer_bytes(follower);
+            reply = three.reply_bytes(follower);
         }
-        if answer == b"$-1\r\n" {
+        if reply == b"$-1\r\n" {
             break;
         }
         // An array of two numbers and the chunk.
-        let chunk = answer.splitn(5, |byte| *byte == b'\n').nth(4).expect("the backup goes on");
+        let chunk = reply.splitn(5, |byte| *byte == b'\n').nth(4).expect("the backup goes on");
         store.load_chunk(&chunk[..chunk.len() - 2]).expect("it is a page");
     }
     assert_eq!(store.len(Keyspace(0)), LARGE_KEYS as u64);
@@ -215,8 +215,8 @@ fn an_empty_eventual_replica_is_filled_in_few_round_trips() {
     three.start_from(2, <_>::default());
     let added = |it: &Three| it.nodes[2].engine.counts().eventual.added;
     let progress = follow(&mut three, LARGE_KEYS as u64, added);
-    // A piece has 32 of these keys.
-    assert!(progress.round_trips <= 14 && progress.most_in_a_turn <= 70, "{progress:?}");
+    // A chunk has 32 of these keys.
+    assert!(progress.round_trips <= 14 && progress.max_in_a_turn <= 70, "{progress:?}");
     three.run(2_000 * MS);
     let digest = |at: usize| three.nodes[at].engine.eventual_views().next().unwrap().crdt.digest();
     assert_eq!(digest(2), digest(0));

@@ -19,8 +19,8 @@ fn send(three: &mut Three, at: usize, lines: &str) {
 fn codes(three: &mut Three, at: usize, lines: &str) -> String {
     send(three, at, lines);
     three.run(7_000 * MS);
-    let answers = three.answers(at);
-    answers.lines().filter_map(|line| line.split(' ').next()).collect::<Vec<_>>().join(" ")
+    let replies = three.replies(at);
+    replies.lines().filter_map(|line| line.split(' ').next()).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn an_error_is_one_to_retry_only_if_its_pipeline_has_not_written() {
     send(&mut three, at, "INCR a");
     let half_a_command = Buffered { input: 9, ..Buffered::default() };
     three.turn(at, |turn| turn.client_buffered(ClientId(0), half_a_command));
-    assert!(three.answers(at).starts_with("-NORETRY"));
+    assert!(three.replies(at).starts_with("-NORETRY"));
     send(&mut three, at, "CLIENT ACK majority; INCR a");
     three.turn(at, |turn| turn.client_buffered(ClientId(0), half_a_command));
     three.run(100 * MS);
@@ -96,13 +96,13 @@ fn a_late_reply_does_not_count_behind_a_read_that_was_sent_again() {
     let at = (leads + 1) % 3;
     let from = NodeId(leads as u32 + 1);
     three.ask(at, &["GET", "a"]);
-    three.nodes[at].misses = Some("Answer");
+    three.nodes[at].misses = Some("ForwardReply");
     for _ in 0..2 {
         three.nodes[leads].sent.clear();
         send(&mut three, at, "EXISTS a");
         three.run(5 * MS);
     }
-    let late = crate::three_nodes::sent(&three, leads, at as u32 + 1, "Answer")
+    let late = crate::three_nodes::sent(&three, leads, at as u32 + 1, "ForwardReply")
         .expect("the leader has replied");
     send(&mut three, leads, "SET a 1");
     three.run(5 * MS);
@@ -110,7 +110,7 @@ fn a_late_reply_does_not_count_behind_a_read_that_was_sent_again() {
     three.reset(at, from);
     three.deliver(from, at, late);
     three.run(2_000 * MS);
-    assert_eq!(three.answers(at), ":1\r\n:1\r\n");
+    assert_eq!(three.replies(at), ":1\r\n:1\r\n");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn each_command_gets_a_reply_after_an_eventual_replica_is_lost() {
     three.run(3_000 * MS);
     let at = three.nodes.iter().position(|node| node.engine.eventual_views().next().is_none());
     let at = at.expect("one node has no replica");
-    three.nodes[at].misses = Some("Answer");
+    three.nodes[at].misses = Some("ForwardReply");
     send(&mut three, at, "GET a; INCR a; INCR a; PING");
     three.run(100 * MS);
     three.nodes[at].misses = None;
@@ -133,7 +133,7 @@ fn a_read_whose_reply_is_lost_does_not_see_more_than_the_next_one() {
     let mut three = speaking(1);
     let leads = leader(&three);
     let at = (leads + 1) % 3;
-    for misses in [Some("Answer"), None] {
+    for misses in [Some("ForwardReply"), None] {
         three.nodes[at].misses = misses;
         send(&mut three, at, "EXISTS a");
         three.run(5 * MS);

@@ -22,7 +22,7 @@ fn a_rewritten_follower_keeps_its_vote_and_the_entries_that_it_has_acknowledged(
     let earlier = commit(&three);
     three.command(leader, &["SET", "logged", "2"]);
     three.run_while(1_000 * MS, |three| commit(three) == earlier);
-    assert_eq!(three.answers(leader), "+OK\r\n");
+    assert_eq!(three.replies(leader), "+OK\r\n");
     three.stop(leader);
     let state = |three: &Three| {
         let view = three.nodes[follower].engine.view(PARTITION).expect("all nodes hold it");

@@ -1,9 +1,9 @@
-//! Scripts and functions at several nodes. Where Redis has the same case, the answer is its own.
+//! Scripts and functions at several nodes. Where Redis has the same case, the reply is its own.
 
 use crate::three_nodes::three::{MS, Three};
 
 /// Runs lines of `node command -> answer`. Double quotes keep a word together, and `...` at the end
-/// of an answer stands for any rest. Of two partitions, `a` and `b` lie in different ones.
+/// of a reply stands for any rest. Of two partitions, `a` and `b` lie in different ones.
 fn play(partitions: u32, story: &str) {
     let mut three = Three::new(partitions);
     three.run(3_000 * MS);
@@ -19,10 +19,10 @@ fn play(partitions: u32, story: &str) {
             )
             .collect();
         let node: usize = words[0].parse().expect("a node");
-        let answer = three.ask(node - 1, &words[1..]).trim_end().replace("\r\n", " ");
+        let reply = three.ask(node - 1, &words[1..]).trim_end().replace("\r\n", " ");
         match wanted.strip_suffix("...") {
-            Some(start) => assert!(answer.starts_with(start), "{command}: {answer}"),
-            None => assert_eq!(answer, wanted, "{command}"),
+            Some(start) => assert!(reply.starts_with(start), "{command}: {reply}"),
+            None => assert_eq!(reply, wanted, "{command}"),
         }
     }
 }
@@ -46,7 +46,7 @@ fn values_are_translated_as_in_redis() {
 }
 
 /// `os.clock` shows the count of steps. Old entries must pass their limit where they did before, so
-/// this answer must never change.
+/// this reply must never change.
 #[test]
 fn calls_count_the_same_steps_in_every_release() {
     let script = "local before = os.clock() redis.call('sadd', 's', unpack({1, 2, 3})) \
@@ -57,7 +57,7 @@ fn calls_count_the_same_steps_in_every_release() {
 }
 
 #[test]
-fn calls_with_short_answers_count_their_work() {
+fn calls_with_short_replies_count_their_work() {
     let took = |call: &str| {
         format!(
             "local t = os.clock() redis.pcall({call}) return os.clock() - t > 0.0002 and 1 or 0"
@@ -205,8 +205,8 @@ fn time_stands_still_within_a_script_and_rises_from_each_to_the_next() {
             };
             three.nodes[at].pipeline.push_back(words.into_iter().map(String::from).collect());
         }
-        let answers = three.ask(at, &["PING"]);
-        times.extend(answers.lines().filter_map(|it| it.strip_prefix(':')?.parse::<u64>().ok()));
+        let replies = three.ask(at, &["PING"]);
+        times.extend(replies.lines().filter_map(|it| it.strip_prefix(':')?.parse::<u64>().ok()));
     }
     assert_eq!(times.len(), 510);
     assert!(times.is_sorted_by(|one, next| one < next), "{times:?}");

@@ -1,4 +1,4 @@
-//! The answers to Sentinel clients, while nodes fail.
+//! The replies to Sentinel clients, while nodes fail.
 
 use driftless_core::NodeId;
 use driftless_core::command::connection::NodeAddress;
@@ -38,7 +38,7 @@ fn all_nodes_name_the_leader_and_announce_the_next_one() {
     three.run(3_000 * MS);
     let new = leader(&three);
     let text = format!("mymaster n{} 6379 n{} 6379", old + 1, new + 1);
-    assert_eq!(three.answers(at), push(&["message", "+switch-master", &text]));
+    assert_eq!(three.replies(at), push(&["message", "+switch-master", &text]));
     assert_eq!(three.ask(at, &MASTER), address_of(new));
     for (list, flags) in [("REPLICAS", "slave"), ("SENTINELS", "sentinel")] {
         let nodes = three.ask(at, &["SENTINEL", list, "mymaster"]);
@@ -70,10 +70,10 @@ fn subscribers_hear_of_a_master_that_fails_and_returns() {
     let new = leader(&three) + 1;
     let down = push(&["message", "+sdown", &format!("master mymaster {host} 6379")]);
     let replica = format!("slave {host}:6379 {host} 6379 @ mymaster n{new} 6379");
-    assert_eq!(three.answers(at), down + &push(&["message", "+slave", &replica]));
+    assert_eq!(three.replies(at), down + &push(&["message", "+slave", &replica]));
     three.start(old);
     three.run(1_000 * MS);
-    assert_eq!(three.answers(at), push(&["message", "-sdown", &replica]));
+    assert_eq!(three.replies(at), push(&["message", "-sdown", &replica]));
 }
 
 #[test]
@@ -87,6 +87,6 @@ fn no_client_publishes_the_events_of_sentinel() {
         three.command(1, &["PUBLISH", channel, "m"]);
         three.command(1, &["EXEC"]);
         three.ask(1, &["EVAL", "redis.call('PUBLISH', ARGV[1], 'm')", "0", channel]);
-        assert_eq!(three.answers(0).matches("pmessage").count(), heard, "{channel}");
+        assert_eq!(three.replies(0).matches("pmessage").count(), heard, "{channel}");
     }
 }

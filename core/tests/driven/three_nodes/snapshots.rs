@@ -1,7 +1,7 @@
 //! When replicas write their own snapshots.
 
 use driftless_core::config::Limits;
-use driftless_core::room::{Capacity, Policy};
+use driftless_core::headroom::{Capacity, Policy};
 use driftless_core::{Event, PartitionId};
 
 use crate::three_nodes::three::{MS, Three};
@@ -24,7 +24,7 @@ fn replicas_take_turns_with_their_snapshots() {
         three.run(40 * MS);
         for (at, node) in three.nodes.iter_mut().enumerate() {
             // A snapshot of the ring is smaller than any chunk of keys.
-            is_writing[at] |= std::mem::take(&mut node.most_snapshots) > 16 << 10;
+            is_writing[at] |= std::mem::take(&mut node.max_snapshots) > 16 << 10;
             if node
                 .events
                 .drain(..)

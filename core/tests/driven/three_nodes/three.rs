@@ -34,8 +34,8 @@ pub(crate) struct Node {
     pub(crate) pipeline: VecDeque<Vec<String>>,
     /// Whether to take a turn at once for the pipeline.
     eager: bool,
-    /// The most bytes of answers in one turn.
-    pub(crate) most_replied: usize,
+    /// The most bytes of replies in one turn.
+    pub(crate) max_replied: usize,
     /// The reported number of unsent bytes for each other node.
     pub(crate) unsent: usize,
     /// How many milliseconds its wall clock is ahead.
@@ -190,7 +190,7 @@ impl Three {
         let replies = &node.host.replies;
         node.eager = replies.len() > before && !node.pipeline.is_empty();
         let replied = replies[before..].iter().map(|(_, bytes)| bytes.len()).sum();
-        node.most_replied = node.most_replied.max(replied);
+        node.max_replied = node.max_replied.max(replied);
         for (to, bytes) in node.take_sends() {
             self.nodes[at].sent.push((to, bytes.clone()));
             let to = &mut self.nodes[to.0 as usize - 1];
@@ -271,25 +271,25 @@ impl Three {
         self.turn(at, |turn| assert_eq!(offer(turn, client, words), Admission::Taken));
     }
 
-    /// The answers to one client of a node.
-    pub(crate) fn answers_to(&mut self, at: usize, client: ClientId) -> String {
+    /// The replies to one client of a node.
+    pub(crate) fn replies_to(&mut self, at: usize, client: ClientId) -> String {
         let replies = &mut self.nodes[at].replies;
         let own = replies.extract_if(.., |(to, _)| *to == client.0).flat_map(|(_, bytes)| bytes);
         String::from_utf8(own.collect()).expect("these answers are text")
     }
 
-    pub(crate) fn answer_bytes(&mut self, at: usize) -> Vec<u8> {
+    pub(crate) fn reply_bytes(&mut self, at: usize) -> Vec<u8> {
         self.nodes[at].take_replies()
     }
 
-    pub(crate) fn answers(&mut self, at: usize) -> String {
+    pub(crate) fn replies(&mut self, at: usize) -> String {
         self.nodes[at].take_text()
     }
 
     pub(crate) fn ask(&mut self, at: usize, words: &[&str]) -> String {
         self.command(at, words);
         self.run(2_000 * MS);
-        self.answers(at)
+        self.replies(at)
     }
 
     /// Overwrites keys until their log is so long that a follower gets a snapshot instead.
@@ -300,7 +300,7 @@ impl Three {
             self.run(20 * MS);
         }
         self.run(2_000 * MS);
-        assert_eq!(self.answers(at), "+OK\r\n".repeat(writes));
+        assert_eq!(self.replies(at), "+OK\r\n".repeat(writes));
     }
 
     /// Starts a node from some files.
@@ -325,7 +325,7 @@ impl Three {
             sent: Vec::new(),
             pipeline: VecDeque::new(),
             eager: false,
-            most_replied: 0,
+            max_replied: 0,
             unsent: 0,
             wall_ahead,
         }

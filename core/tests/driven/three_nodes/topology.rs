@@ -2,7 +2,7 @@
 
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::config::Limits;
-use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::headroom::{Capacity, Policy, Usage};
 use driftless_core::{ClientId, Liveness, NodeId, PartitionId, Role};
 
 use crate::three_nodes::channels::leader;
@@ -48,7 +48,7 @@ fn strangers(three: &Three) -> Vec<usize> {
 
 fn field(three: &mut Three, at: usize, name: &str) -> String {
     three.command(at, &["INFO", "replication"]);
-    let info = three.answers(at);
+    let info = three.replies(at);
     let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     value.unwrap_or_else(|| panic!("no {name} in {info}")).to_owned()
 }
@@ -83,7 +83,7 @@ fn in_cluster_mode_a_node_that_leads_nothing_is_a_replica() {
     assert!(three.ask(at, &["CLUSTER", "SLOTS"]).contains(&host), "it may be only cut off");
     three.command(at, &["DBSIZE"]);
     three.run(20_000 * MS);
-    assert!(three.answers(at).starts_with("-CLUSTERDOWN"), "its slots are not empty");
+    assert!(three.replies(at).starts_with("-CLUSTERDOWN"), "its slots are not empty");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn all_sentinels_name_the_successor_in_small_and_large_clusters() {
             let new = master(&three) as u32 + 1;
             for at in running(&three) {
                 three.command(at, &["SENTINEL", "GET-PRIMARY-ADDR-BY-NAME", "mymaster"]);
-                assert_eq!(three.answers(at), format!("*2\r\n$2\r\nn{new}\r\n$4\r\n6379\r\n"));
+                assert_eq!(three.replies(at), format!("*2\r\n$2\r\nn{new}\r\n$4\r\n6379\r\n"));
                 assert_eq!(three.nodes[at].engine.leader_of(PartitionId(1)), Some(NodeId(new)));
             }
         }
@@ -186,7 +186,7 @@ fn the_leader_of_a_channel_keeps_in_contact_only_with_subscribers() {
         for _ in 0..10 {
             assert_eq!(three.ask(master, &["PUBLISH", "news", "m"]), format!(":{receivers}\r\n"));
         }
-        assert_eq!(three.answers(at).matches("message").count(), 10 * receivers);
+        assert_eq!(three.replies(at).matches("message").count(), 10 * receivers);
         assert_eq!(three.nodes[master].engine.contacts().count(), neighbours + receivers);
     };
     publish(&mut three, 0);
@@ -215,7 +215,7 @@ fn a_leader_evicts_by_no_old_report_if_the_next_one_is_lost() {
     limit(&mut three, full, used);
     let evicted = |three: &Three| three.nodes[master].engine.counts().evicted;
     three.run_while(1_000 * MS, |three| evicted(three) == 0);
-    three.nodes[master].misses = Some("Room");
+    three.nodes[master].misses = Some("Headroom");
     limit(&mut three, full, 1 << 30);
     three.run(320 * MS);
     let before = evicted(&three);

@@ -23,7 +23,7 @@ fn say(three: &mut Three, at: usize, lines: &str) -> String {
         three.run(20 * MS);
     }
     three.run(200 * MS);
-    three.answers(at)
+    three.replies(at)
 }
 
 #[test]
@@ -37,18 +37,18 @@ fn a_reader_hears_once_of_each_kind_of_change() {
         {
             say(&mut three, 0, "EXISTS k");
             say(&mut three, 1, "SET other 1");
-            assert_eq!(three.answers(0), "", "another key has changed");
+            assert_eq!(three.replies(0), "", "another key has changed");
             say(&mut three, 1, change);
-            assert_eq!(three.answers(0), invalidation(&["k"]), "{change}");
+            assert_eq!(three.replies(0), invalidation(&["k"]), "{change}");
         }
         say(&mut three, 1, "SET k 1 PX 900");
-        assert_eq!(three.answers(0), "", "the client has not read the key again");
+        assert_eq!(three.replies(0), "", "the client has not read the key again");
         assert_eq!(say(&mut three, 0, "GET k"), "$1\r\n1\r\n");
         three.run(5_000 * MS);
-        assert_eq!(three.answers(0), invalidation(&["k"]), "it has expired");
+        assert_eq!(three.replies(0), invalidation(&["k"]), "it has expired");
         say(&mut three, 0, "GET k");
         say(&mut three, 1, "SET k 1; FLUSHALL");
-        assert_eq!(three.answers(0), invalidation(&["k"]) + ALL);
+        assert_eq!(three.replies(0), invalidation(&["k"]) + ALL);
     }
 }
 
@@ -59,7 +59,7 @@ fn keys_that_come_from_another_keyspace_are_changes() {
         say(&mut three, 1, "SELECT 1; SET k 1");
         assert_eq!(say(&mut three, 0, "CLIENT TRACKING ON; GET k"), OK.to_owned() + NIL);
         say(&mut three, 1, change);
-        assert!([ALL, &invalidation(&["k"])].contains(&&*three.answers(0)), "{change}");
+        assert!([ALL, &invalidation(&["k"])].contains(&&*three.replies(0)), "{change}");
     }
 }
 
@@ -78,12 +78,12 @@ fn options_choose_the_commands_that_are_tracked() {
         let mut three = speaking(1);
         assert!(!say(&mut three, 0, lines).contains("-ERR CLIENT"), "{lines}");
         say(&mut three, 1, "MSET a 1 b 1 bc 1");
-        assert_eq!(three.answers(0), invalidation(heard), "{lines}");
+        assert_eq!(three.replies(0), invalidation(heard), "{lines}");
     }
 }
 
 #[test]
-fn a_client_hears_of_its_own_write_right_behind_the_answer_unless_it_says_noloop() {
+fn a_client_hears_of_its_own_write_right_behind_the_reply_unless_it_says_noloop() {
     let mut three = speaking(1);
     for at in 0..3 {
         say(&mut three, at, "CLIENT TRACKING ON; GET k");
@@ -91,13 +91,13 @@ fn a_client_hears_of_its_own_write_right_behind_the_answer_unless_it_says_noloop
         say(&mut three, at, "CLIENT TRACKING ON NOLOOP; GET k");
         assert_eq!(say(&mut three, at, "SET k 2"), OK);
         say(&mut three, (at + 1) % 3, "SET k 3");
-        assert_eq!(three.answers(at), invalidation(&["k"]), "it has cached its own value");
+        assert_eq!(three.replies(at), invalidation(&["k"]), "it has cached its own value");
         say(&mut three, at, "CLIENT TRACKING OFF");
     }
 }
 
 #[test]
-fn a_client_hears_once_of_its_own_flush_and_before_the_answer() {
+fn a_client_hears_once_of_its_own_flush_and_before_the_reply() {
     let mut three = Three::with_factor(4, Limits::default(), 3);
     three.run(3_000 * MS);
     for at in 0..3 {
@@ -107,7 +107,7 @@ fn a_client_hears_once_of_its_own_flush_and_before_the_answer() {
 }
 
 #[test]
-fn what_a_flushing_transaction_reads_is_invalidated_behind_its_answer() {
+fn what_a_flushing_transaction_reads_is_invalidated_behind_its_reply() {
     let mut three = speaking(1);
     for at in 0..3 {
         say(&mut three, at, "CLIENT TRACKING ON; SET a 1; MULTI; GET a; FLUSHDB");
@@ -126,7 +126,7 @@ fn a_write_through_the_engine_of_a_reader_needs_no_news_from_the_leader() {
 }
 
 #[test]
-fn an_invalidation_is_repeated_behind_an_answer_that_it_overtakes() {
+fn an_invalidation_is_repeated_behind_a_reply_that_it_overtakes() {
     let mut three = speaking(1);
     say(&mut three, 0, "CLIENT TRACKING ON; SADD large 0");
     let members: Vec<String> = (0..30_000).map(|number| number.to_string()).collect();
@@ -135,7 +135,7 @@ fn an_invalidation_is_repeated_behind_an_answer_that_it_overtakes() {
     assert_eq!(say(&mut three, 0, "SMEMBERS large"), "");
     say(&mut three, 1, "DEL large");
     three.run(2_000 * MS);
-    let heard = three.answers(0);
+    let heard = three.replies(0);
     assert!(heard.starts_with(&(invalidation(&["large"]) + "~30000\r\n")));
     assert!(heard.ends_with(&invalidation(&["large"])));
 }
@@ -147,11 +147,11 @@ fn keys_are_invalidated_by_name_while_no_leader_answers() {
     let at = (leads + 1) % 3;
     say(&mut three, at, "CLIENT TRACKING ON; GET k");
     three.run(5_000 * MS);
-    assert_eq!(three.answers(at), "", "a quiet leader is no lost one");
+    assert_eq!(three.replies(at), "", "a quiet leader is no lost one");
     three.stop(leads);
     three.stop((leads + 2) % 3);
     three.run(1_000 * MS);
-    assert_eq!(three.answers(at), invalidation(&["k"]));
+    assert_eq!(three.replies(at), invalidation(&["k"]));
     assert_eq!(three.nodes[at].closed, []);
 }
 
@@ -164,7 +164,7 @@ fn a_write_under_the_next_leader_invalidates_its_key() {
     three.stop(leads);
     three.command((leads + 2) % 3, &["SET", "k", "1"]);
     three.run(2_000 * MS);
-    assert_eq!(three.answers(at), invalidation(&["k"]));
+    assert_eq!(three.replies(at), invalidation(&["k"]));
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_listener_hears_only_of_keys_that_it_may_read() {
     three.ask(0, &["ACL", "SETUSER", "ann", "on", "nopass", "+@all", "~a*"]);
     assert_eq!(say(&mut three, 0, "AUTH ann x; CLIENT TRACKING ON BCAST"), OK.repeat(2));
     say(&mut three, 1, "MSET a 1 b 1");
-    assert_eq!(three.answers(0), invalidation(&["a"]));
+    assert_eq!(three.replies(0), invalidation(&["a"]));
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn a_listener_and_its_target_are_closed_while_no_leader_answers() {
     let target = ClientId(1);
     three.turn(at, |turn| turn.client_opened(target));
     three.request(at, target, &["CLIENT", "ID"]);
-    let id = three.answers(at);
+    let id = three.replies(at);
     let line = format!("CLIENT TRACKING ON BCAST REDIRECT {}", id[1..].trim_end());
     assert_eq!(say(&mut three, at, &line), OK);
     three.run(5_000 * MS);
@@ -223,7 +223,7 @@ fn more_changes_than_a_leader_lists_are_no_flush() {
     say(&mut three, 0, "CLIENT TRACKING ON; GET k");
     let long = "x".repeat(600_000);
     assert_eq!(say(&mut three, 1, &format!("MSET a{long} 1 b{long} 1 k 1")), OK);
-    assert_eq!(three.answers(0), invalidation(&["k"]));
+    assert_eq!(three.replies(0), invalidation(&["k"]));
 }
 
 /// These are the commands of rueidis with its default options, and those of its `DoCache`.
@@ -248,7 +248,7 @@ fn a_new_listener_waits_for_a_leader() {
         (0..stopped).for_each(|next| three.stop((leads + next) % 3));
         three.command(at, &["CLIENT", "TRACKING", "ON", "BCAST"]);
         three.run(6_000 * MS);
-        assert!(three.answers(at).starts_with(reply));
+        assert!(three.replies(at).starts_with(reply));
         assert_eq!(three.nodes[at].closed, []);
     }
 }

@@ -21,7 +21,7 @@ fn lmove_from_a_million_elements_sends_under_4_kb_between_two_nodes() {
         three.command(0, &["LMOVE", from, to, "LEFT", "RIGHT"]);
         three.command(0, &["LLEN", short]);
         three.run(200 * MS);
-        assert_eq!(three.answers(0), format!("$3\r\njob\r\n{left}"));
+        assert_eq!(three.replies(0), format!("$3\r\njob\r\n{left}"));
         let sent = |from: usize, to: usize| -> usize {
             let frames = three.nodes[from].sent.iter().filter(|it| it.0 == NodeId(to as u32 + 1));
             frames.map(|(_, bytes)| bytes.len()).sum()

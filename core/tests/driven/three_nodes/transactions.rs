@@ -1,4 +1,4 @@
-//! MULTI, EXEC and WATCH at several nodes. The answers are those of redis-server.
+//! MULTI, EXEC and WATCH at several nodes. The replies are those of redis-server.
 
 use driftless_core::config::Limits;
 use driftless_core::{ClientId, PartitionId, Role};
@@ -17,8 +17,8 @@ fn play(three: &mut Three, story: &str) {
         let (command, wanted) = line.split_once(" -> ").expect("a command and its answer");
         let mut words = command.split(' ');
         let node: usize = words.next().and_then(|node| node.parse().ok()).expect("a node");
-        let answer = three.ask(node - 1, &words.collect::<Vec<_>>());
-        assert_eq!(answer.trim_end().replace("\r\n", " "), wanted, "{command}");
+        let reply = three.ask(node - 1, &words.collect::<Vec<_>>());
+        assert_eq!(reply.trim_end().replace("\r\n", " "), wanted, "{command}");
     }
 }
 
@@ -151,9 +151,9 @@ fn commands_that_are_sent_at_once_keep_their_order() {
             three.command(at, &line.split(' ').collect::<Vec<_>>());
         }
         three.run(2_000 * MS);
-        let answers = three.answers(at).trim_end().replace("\r\n", " ");
+        let replies = three.replies(at).trim_end().replace("\r\n", " ");
         let wanted = "+OK +OK $1 1 +OK +QUEUED +QUEUED +QUEUED *3 :2 +PONG +OK $-1 +OK $1 2";
-        assert_eq!(answers, wanted, "node {}", at + 1);
+        assert_eq!(replies, wanted, "node {}", at + 1);
     }
 }
 
@@ -209,12 +209,12 @@ fn a_client_in_cluster_mode_is_redirected_when_a_command_is_queued() {
         let key = format!("key{number}");
         assert_eq!(three.ask(0, &["MULTI"]), "+OK\r\n");
         let queued = three.ask(0, &["SET", &key, "1"]);
-        let answer = three.ask(0, &["EXEC"]);
+        let reply = three.ask(0, &["EXEC"]);
         if queued.starts_with("-MOVED ") {
             moved += 1;
-            assert!(answer.starts_with("-EXECABORT"), "{answer}");
+            assert!(reply.starts_with("-EXECABORT"), "{reply}");
         } else {
-            assert_eq!((queued.as_str(), answer.as_str()), ("+QUEUED\r\n", "*1\r\n+OK\r\n"));
+            assert_eq!((queued.as_str(), reply.as_str()), ("+QUEUED\r\n", "*1\r\n+OK\r\n"));
         }
     }
     assert!((1..10).contains(&moved), "{moved}");
@@ -230,7 +230,7 @@ fn a_transaction_has_a_limit() {
     three.run(2_000 * MS);
     three.turn(0, |_| ());
     three.run(2_000 * MS);
-    assert_eq!(three.answers(0).len(), 65_535 * "+QUEUED\r\n".len());
+    assert_eq!(three.replies(0).len(), 65_535 * "+QUEUED\r\n".len());
     let refused = "-ERR a transaction has at most 65535 commands\r\n";
     assert_eq!(three.ask(0, &["GET", "a"]), refused);
     three.turn(0, |turn| turn.client_gone(ClientId(0)));
@@ -243,18 +243,18 @@ fn run_all(three: &mut Three, at: usize, lines: &str) -> String {
         three.command(at, &line.split(' ').collect::<Vec<_>>());
     }
     three.run(2_000 * MS);
-    let answers = three.answers(at);
-    assert!(!answers.lines().any(|line| line.starts_with('-')), "{lines}: {answers}");
-    answers
+    let replies = three.replies(at);
+    assert!(!replies.lines().any(|line| line.starts_with('-')), "{lines}: {replies}");
+    replies
 }
 
 /// Whether the next transaction runs. All replicas must agree.
 fn commits(three: &mut Three, at: usize) -> bool {
-    let answers = run_all(three, at, "MULTI|INCR done|EXEC");
+    let replies = run_all(three, at, "MULTI|INCR done|EXEC");
     let views = three.nodes.iter().filter_map(|node| node.engine.view(PartitionId(1)));
     let digests: Vec<_> = views.map(|view| view.store().digest()).collect();
     assert_eq!(digests, [digests[0]; 3]);
-    !answers.ends_with("*-1\r\n")
+    !replies.ends_with("*-1\r\n")
 }
 
 #[test]

@@ -17,11 +17,11 @@ fn leader(three: &Three) -> usize {
     leads.expect("there is a leader")
 }
 
-/// Sends a command whose answer is a number.
+/// Sends a command whose reply is a number.
 fn number(three: &mut Three, at: usize, words: &[&str]) -> u64 {
-    let answer = three.ask(at, words);
-    let digits = answer.strip_prefix(':').and_then(|rest| rest.strip_suffix("\r\n"));
-    digits.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("{words:?}: {answer}"))
+    let reply = three.ask(at, words);
+    let digits = reply.strip_prefix(':').and_then(|rest| rest.strip_suffix("\r\n"));
+    digits.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("{words:?}: {reply}"))
 }
 
 #[test]

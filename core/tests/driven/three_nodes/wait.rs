@@ -13,15 +13,15 @@ fn written(at: usize) -> Three {
     three
 }
 
-/// Sends a command. Returns the answer and the milliseconds until it came.
-fn after(three: &mut Three, at: usize, words: &[&str], most: u64) -> (String, u64) {
+/// Sends a command. Returns the reply and the milliseconds until it came.
+fn after(three: &mut Three, at: usize, words: &[&str], max: u64) -> (String, u64) {
     let start = three.now;
     three.command(at, words);
     loop {
-        let answers = three.answers(at);
+        let replies = three.replies(at);
         let took = (three.now - start) / MS;
-        if !answers.is_empty() || took > most {
-            return (answers, took);
+        if !replies.is_empty() || took > max {
+            return (replies, took);
         }
         three.run(MS);
     }
@@ -34,7 +34,7 @@ fn all_replicas_have_a_write_soon_after_a_majority() {
         three.command(at, &["SET", "key1", "w"]);
         three.command(at, &["WAIT", "2", "1000"]);
         three.run(20 * MS);
-        assert_eq!(three.answers(at), "+OK\r\n:2\r\n", "at node {}", at + 1);
+        assert_eq!(three.replies(at), "+OK\r\n:2\r\n", "at node {}", at + 1);
         assert_eq!(three.ask(at, &["WAITAOF", "1", "2", "0"]), "*2\r\n:1\r\n:2\r\n");
     }
 }
@@ -96,8 +96,8 @@ fn wait_for_a_dead_replica_ends_with_the_timeout() {
         three.stop(2);
         three.run(2_000 * MS);
         assert_eq!(three.ask(at, &["SET", "key1", "w"]), "+OK\r\n");
-        let (answer, took) = after(&mut three, at, &["WAIT", "2", "700"], 2_000);
-        assert_eq!(answer, ":1\r\n", "at node {}", at + 1);
+        let (reply, took) = after(&mut three, at, &["WAIT", "2", "700"], 2_000);
+        assert_eq!(reply, ":1\r\n", "at node {}", at + 1);
         assert!((700..=710).contains(&took), "{took} ms");
     }
 }
@@ -110,8 +110,8 @@ fn wait_without_a_timeout_ends_when_the_replica_returns() {
         assert_eq!(three.ask(at, &["SET", "key1", "w"]), "+OK\r\n");
         assert_eq!(after(&mut three, at, &["WAIT", "2", "0"], 7_000).0, "", "at node {}", at + 1);
         three.start(2);
-        let (answer, took) = after(&mut three, at, &["PING"], 2_000);
-        assert_eq!(answer, ":2\r\n+PONG\r\n");
+        let (reply, took) = after(&mut three, at, &["PING"], 2_000);
+        assert_eq!(reply, ":2\r\n+PONG\r\n");
         assert!(took < 1_000, "{took} ms");
     }
 }

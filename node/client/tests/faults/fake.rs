@@ -1,4 +1,4 @@
-//! A fake node whose answers are scripted.
+//! A fake node whose replies are scripted.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -31,9 +31,9 @@ pub(crate) enum Reply {
     Hangs,
 }
 
-/// The answers to one request for a stream. After them the stream stays open, unless the last is an
+/// The replies to one request for a stream. After them the stream stays open, unless the last is an
 /// error.
-pub(crate) type Answers<T> = Vec<Result<T, Status>>;
+pub(crate) type Responses<T> = Vec<Result<T, Status>>;
 
 #[derive(Default)]
 pub(crate) struct Script {
@@ -46,9 +46,9 @@ pub(crate) struct Script {
     pub(crate) replies: VecDeque<Reply>,
     /// Number of requests received, without those for streams.
     pub(crate) asked: usize,
-    pub(crate) watches: VecDeque<Answers<WatchResponse>>,
+    pub(crate) watches: VecDeque<Responses<WatchResponse>>,
     pub(crate) asked_watches: Vec<WatchRequest>,
-    pub(crate) scans: VecDeque<Answers<ScanResponse>>,
+    pub(crate) scans: VecDeque<Responses<ScanResponse>>,
     pub(crate) asked_scans: Vec<ScanRequest>,
 }
 
@@ -79,8 +79,8 @@ impl Fake {
         let address = listener.local_addr().expect("it is known which");
         let script = Script { partitions: 1, ..Script::default() };
         let fake = Self { address, script: Arc::new(Mutex::new(script)), tasks: Arc::default() };
-        let door = tokio::spawn(fake.clone().accept(listener));
-        fake.tasks.lock().expect("no task panics").push(door.abort_handle());
+        let protocol = tokio::spawn(fake.clone().accept(listener));
+        fake.tasks.lock().expect("no task panics").push(protocol.abort_handle());
         fake
     }
 
@@ -139,10 +139,10 @@ impl Fake {
 type Streamed<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 fn streamed<T: Send + 'static>(
-    answers: Option<Answers<T>>,
+    responses: Option<Responses<T>>,
 ) -> Result<Response<Streamed<T>>, Status> {
-    let answers = answers.ok_or_else(|| Status::unavailable("the script has no answer"))?;
-    Ok(Response::new(Box::pin(stream::iter(answers).chain(stream::pending()))))
+    let responses = responses.ok_or_else(|| Status::unavailable("the script has no answer"))?;
+    Ok(Response::new(Box::pin(stream::iter(responses).chain(stream::pending()))))
 }
 
 #[tonic::async_trait]
@@ -199,11 +199,11 @@ impl Kv for Fake {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let mut script = self.script();
         script.asked_watches.push(asked.into_inner());
-        let answers = script.watches.pop_front();
+        let responses = script.watches.pop_front();
         // A refused request gets its error at once, not in the stream.
-        match answers.as_deref() {
+        match responses.as_deref() {
             Some([Err(status), ..]) => Err(status.clone()),
-            _ => streamed(answers),
+            _ => streamed(responses),
         }
     }
 }

@@ -47,7 +47,7 @@ fn a_scan_continues_from_its_cursor() {
 }
 
 #[test]
-fn a_scan_without_an_answer_can_be_continued() {
+fn a_scan_without_a_reply_can_be_continued() {
     run(async {
         let fakes = cluster(1).await;
         fakes[0].script().scans = [vec![Ok(page(&["a"], 7)), Err(Status::unknown("?"))]].into();

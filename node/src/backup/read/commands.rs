@@ -23,15 +23,15 @@ pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result
         Commands { reading, stage: Stage::Begin, transaction: None, held_select: None };
     let mut cutter = Cutter::default();
     let mut args = ArgsBuffer::default();
-    let mut piece = vec![0; READ_BYTES];
+    let mut chunk = vec![0; READ_BYTES];
     let mut bytes = Vec::new();
     loop {
         commands.reading.tell(|target| target.pause())?;
-        let count = file.read(&mut piece)?;
+        let count = file.read(&mut chunk)?;
         if count == 0 {
             cutter.end();
         } else {
-            cutter.add(&piece[..count]);
+            cutter.add(&chunk[..count]);
         }
         while let Some(cut) = cutter.next(&mut bytes) {
             let line = cut.line;

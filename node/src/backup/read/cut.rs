@@ -1,13 +1,13 @@
-//! Cuts a file into commands: lines as typed at a prompt, or RESP arrays. The file comes in pieces
+//! Cuts a file into commands: lines as typed at a prompt, or RESP arrays. The file comes in chunks
 //! of any size.
 
-use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS, ParseError, Parsed, parse_more};
+use driftless_core::resp::{ArgsBuffer, MAX_ARGUMENTS, ParseError, Parsed, parse_more};
 
 use super::split;
-use crate::answer::put_command;
+use crate::reply::put_command;
 
 /// Largest command, in bytes: the limit of the server.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 
 /// A file that is cut into commands.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ pub(super) enum What {
     Command,
     /// A line of an ACL file: the name of a user, and its rules.
     User(Vec<u8>, Vec<u8>),
-    /// A comment, or an empty line or array: it gets no answer.
+    /// A comment, or an empty line or array: it gets no reply.
     Nothing,
     /// Not a command. The next line may be one.
     Wrong(&'static str),
@@ -59,7 +59,7 @@ pub(super) enum What {
 }
 
 impl Cutter {
-    /// Adds the next piece of the file.
+    /// Adds the next chunk of the file.
     pub(super) fn add(&mut self, bytes: &[u8]) {
         assert!(!self.ended, "nothing follows the end");
         self.bytes.drain(..self.taken);
@@ -89,7 +89,7 @@ impl Cutter {
     /// An array of bulk strings, copied unchanged.
     fn array(&mut self, out: &mut Vec<u8>) -> Option<What> {
         let rest = &self.bytes[self.taken..];
-        match parse_more(rest, &mut self.args, MOST_BYTES) {
+        match parse_more(rest, &mut self.args, MAX_BYTES) {
             Ok(Parsed::Command { used }) => {
                 let is_empty = self.args.args(rest).is_empty();
                 if !is_empty {
@@ -115,8 +115,8 @@ impl Cutter {
         let (length, used) = match found {
             Some(at) => (self.searched + at, self.searched + at + 1),
             None if self.ended => (rest.len(), rest.len()),
-            None if rest.len() > MOST_BYTES => {
-                return Some(What::Broken(format!("longer than {} MB", MOST_BYTES >> 20)));
+            None if rest.len() > MAX_BYTES => {
+                return Some(What::Broken(format!("longer than {} MB", MAX_BYTES >> 20)));
             }
             None => {
                 self.searched = rest.len();
@@ -180,27 +180,27 @@ fn exceeded_limit(bytes: &[u8], error: ParseError) -> Option<String> {
     };
     let count = declared(&mut rest)?;
     if error == ParseError::MultibulkLength {
-        return (count > MOST_ARGUMENTS).then(|| format!("{MOST_ARGUMENTS} arguments"));
+        return (count > MAX_ARGUMENTS).then(|| format!("{MAX_ARGUMENTS} arguments"));
     }
     for _ in 0..count {
         let length = declared(&mut rest)?;
         let Some(behind) = rest.get(length.saturating_add(2)..) else { break };
         rest = behind;
     }
-    (error == ParseError::BulkLength).then(|| format!("{} MB", MOST_BYTES >> 20))
+    (error == ParseError::BulkLength).then(|| format!("{} MB", MAX_BYTES >> 20))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// All parts of a file that comes in pieces of `piece` bytes, and the commands to send.
-    fn cut(file: &[u8], piece: usize) -> (Vec<Cut>, Vec<u8>) {
+    /// All parts of a file that comes in chunks of `chunk` bytes, and the commands to send.
+    fn cut(file: &[u8], chunk: usize) -> (Vec<Cut>, Vec<u8>) {
         let mut cutter = Cutter::default();
         let mut cuts = Vec::new();
         let mut out = Vec::new();
-        for piece in file.chunks(piece) {
-            cutter.add(piece);
+        for chunk in file.chunks(chunk) {
+            cutter.add(chunk);
             cuts.extend(std::iter::from_fn(|| cutter.next(&mut out)));
         }
         cutter.end();
@@ -215,12 +215,12 @@ mod tests {
     }
 
     fn check(file: &[u8], cuts: &[(u64, What)], sent: &[u8]) {
-        for piece in 1..=file.len() {
-            let (found, out) = cut(file, piece);
+        for chunk in 1..=file.len() {
+            let (found, out) = cut(file, chunk);
             let found = found.into_iter().filter(|cut| cut.what != What::Nothing);
             let found: Vec<_> = found.map(|cut| (cut.line, cut.what)).collect();
-            assert_eq!(found, cuts, "in pieces of {piece}");
-            assert_eq!(out, sent, "in pieces of {piece}");
+            assert_eq!(found, cuts, "in pieces of {chunk}");
+            assert_eq!(out, sent, "in pieces of {chunk}");
         }
     }
 

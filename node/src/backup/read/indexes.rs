@@ -8,7 +8,7 @@ use crate::backup::invalid;
 use crate::indexes::{Change, ELSEWHERE, Index, position_behind};
 
 /// No server has more. It bounds the work that a file can cause.
-pub(super) const MOST_INDEXES: usize = 4_096;
+pub(super) const MAX_INDEXES: usize = 4_096;
 
 #[derive(Debug, Default)]
 pub(super) struct Indexes {
@@ -22,8 +22,8 @@ pub(super) struct Indexes {
 impl Indexes {
     pub(super) fn add(&mut self, place: Place, index: Index) -> io::Result<()> {
         self.all.retain(|other| other.name != index.name);
-        if self.all.len() == MOST_INDEXES {
-            return Err(invalid(format!("{place}: more than {MOST_INDEXES} search indexes")));
+        if self.all.len() == MAX_INDEXES {
+            return Err(invalid(format!("{place}: more than {MAX_INDEXES} search indexes")));
         }
         self.all.push(index);
         self.place = Some(place);
@@ -41,8 +41,8 @@ impl Indexes {
             aliases.remove(alias);
         }
         let count: usize = self.all.iter().flat_map(|it| &it.aliases).map(BTreeSet::len).sum();
-        if count >= MOST_INDEXES {
-            return Err(invalid(format!("{place}: more than {MOST_INDEXES} aliases of indexes")));
+        if count >= MAX_INDEXES {
+            return Err(invalid(format!("{place}: more than {MAX_INDEXES} aliases of indexes")));
         }
         if let Some(index) = self.all.iter_mut().find(|index| Some(&index.name[..]) == name) {
             index.aliases.get_or_insert_default().insert(alias.to_vec());

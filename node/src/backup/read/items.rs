@@ -1,6 +1,6 @@
 //! The values in the record of a module, one at a time. Each has its kind before it.
 
-use driftless_core::rdb::{Piece, Source};
+use driftless_core::rdb::{Chunk, Source};
 
 use crate::backup::frame::Framer;
 use crate::backup::script::{Fault, Survey};
@@ -93,7 +93,7 @@ impl<'r, 'f> Items<'r, 'f> {
         self.framer.begin(&[], TEXT_BYTES);
         self.framer.string()?;
         let Some(stored) = self.framer.end() else { return Ok(Item::Other) };
-        let text = Source::new(stored).string(&mut Survey(|_: Piece<'_>| ()))?;
+        let text = Source::new(stored).string(&mut Survey(|_: Chunk<'_>| ()))?;
         Ok(if text.len() > TEXT_BYTES { Item::Other } else { Item::Text(text.into_owned()) })
     }
 }

@@ -7,7 +7,7 @@ use std::io::{self, Read};
 
 use driftless_core::command::types::{Decode, ModuleType};
 use driftless_core::rdb::{
-    Form, MODULE, ModuleId, Piece, Sink as _, Version, put_module_payload, put_payload,
+    Chunk, Form, MODULE, ModuleId, Sink as _, Version, put_module_payload, put_payload,
 };
 
 use super::templates::{self, Templates, form_of_reference};
@@ -49,11 +49,11 @@ pub(super) fn begins(head: &[u8]) -> bool {
 
 /// Reads the file, and the commands behind it if it is the beginning of an AOF.
 pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
-    let most = if reading.is_check { CHECKED_BYTES } else { usize::MAX };
+    let max = if reading.is_check { CHECKED_BYTES } else { usize::MAX };
     let framer = Framer::new(file);
     let templates = Templates::default();
     let mut rdb =
-        Rdb { reading, framer, version: OLDEST, templates, most, start: 0, key: None, keys: 0 };
+        Rdb { reading, framer, version: OLDEST, templates, max, start: 0, key: None, keys: 0 };
     if let Err(fault) = rdb.records() {
         return Err(rdb.explain(fault));
     }
@@ -77,7 +77,7 @@ struct Rdb<'r, 't, 'f> {
     version: Version,
     templates: Templates,
     /// The most bytes that are decoded at once.
-    most: usize,
+    max: usize,
     /// The offset of the current record, and its key.
     start: u64,
     key: Option<Vec<u8>>,
@@ -113,7 +113,7 @@ impl Rdb<'_, '_, '_> {
                 opcode::SLOT_INFO => self.framer.lengths(3)?,
                 opcode::MODULE_AUX => self.module_record(place)?,
                 opcode::TEMPLATE if !self.version.is_of_valkey() => {
-                    self.templates.add(&mut self.framer, self.most)?;
+                    self.templates.add(&mut self.framer, self.max)?;
                 }
                 opcode::KEY_META if self.version.is_of_valkey() => {
                     let problem = "Valkey was importing slots: save the file again when it is done";
@@ -219,18 +219,18 @@ impl Rdb<'_, '_, '_> {
     ) -> Result<(), Fault> {
         let framer = &mut self.framer;
         let templates = refers.then_some(&self.templates);
-        let most = self.most;
+        let max = self.max;
         let place = Place::Byte(self.start);
-        let mut check = |body: &[u8]| decode(form, body, &mut Survey(|_: Piece<'_>| ()));
+        let mut check = |body: &[u8]| decode(form, body, &mut Survey(|_: Chunk<'_>| ()));
         let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
-            return bodies(framer, form, templates, most, &mut check);
+            return bodies(framer, form, templates, max, &mut check);
         };
         match target.wants(key, form, expires_at) {
             Wanted::Commands => (),
             Wanted::Nothing => return bodies(framer, form, templates, 0, &mut |_| Ok(())),
             Wanted::Bodies => {
-                let most = if form == Form::String { PART_BYTES } else { most };
-                bodies(framer, form, templates, most, &mut |body| Ok(target.body(form, body)?))?;
+                let max = if form == Form::String { PART_BYTES } else { max };
+                bodies(framer, form, templates, max, &mut |body| Ok(target.body(form, body)?))?;
                 target.end_value();
                 return Ok(());
             }
@@ -240,11 +240,11 @@ impl Rdb<'_, '_, '_> {
         if form == Form::String
             && let Some(length) = framer.long_plain_length()?
         {
-            framer.each_piece(length, |piece| script.take(Piece::String(piece)))?;
+            framer.each_chunk(length, |chunk| script.take(Chunk::String(chunk)))?;
             return script.finish();
         }
         if !is_stream(form) {
-            bodies(framer, form, templates, most, &mut |body| script.add(form, body))?;
+            bodies(framer, form, templates, max, &mut |body| script.add(form, body))?;
             return script.finish();
         }
         let spool = framer.spool(form)?;
@@ -270,7 +270,7 @@ impl Rdb<'_, '_, '_> {
         expires_at: Option<u64>,
     ) -> Result<(), Fault> {
         let place = Place::Byte(self.start);
-        self.framer.begin(&[], self.most);
+        self.framer.begin(&[], self.max);
         self.framer.module_data()?;
         let Some(fields) = self.framer.end() else { return Ok(()) };
         let mut text = module_text(fields)?;
@@ -327,7 +327,7 @@ impl Rdb<'_, '_, '_> {
 
     /// Reads a string. In a check, a very long one is empty.
     fn string(&mut self) -> Result<Vec<u8>, Fault> {
-        self.framer.owned_string(self.most)
+        self.framer.owned_string(self.max)
     }
 
     fn command(&mut self, words: &[&[u8]]) -> io::Result<()> {
@@ -366,19 +366,19 @@ fn version_of(header: [u8; 9]) -> io::Result<Version> {
 }
 
 /// Cuts a value into bodies that the decoder takes. If its form begins with a count, each element
-/// becomes a body with the count 1. Bodies of more than `most` bytes are left out. A hash that
+/// becomes a body with the count 1. Bodies of more than `max` bytes are left out. A hash that
 /// refers to one of the `templates` gets its names.
 fn bodies(
     framer: &mut Framer<'_>,
     form: Form,
     templates: Option<&Templates>,
-    most: usize,
+    max: usize,
     take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
     if form.is_of_template() {
         let body = match templates {
-            Some(templates) => templates.referring(form, framer, most)?,
-            None => templates::with_own_names(form, framer, most)?,
+            Some(templates) => templates.referring(form, framer, max)?,
+            None => templates::with_own_names(form, framer, max)?,
         };
         return body.map_or(Ok(()), |body| take(&body));
     }
@@ -396,7 +396,7 @@ fn bodies(
         _ => (Vec::new(), 1),
     };
     (0..count).try_for_each(|_| {
-        framer.begin(&start, most);
+        framer.begin(&start, max);
         framer.element(form)?;
         framer.end().map_or(Ok(()), &mut *take)
     })

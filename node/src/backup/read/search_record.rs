@@ -16,7 +16,7 @@
 use driftless_core::rdb::ModuleId;
 use prost::Message as _;
 
-use super::indexes::MOST_INDEXES;
+use super::indexes::MAX_INDEXES;
 use super::items::Items;
 use crate::backup::frame::Framer;
 use crate::backup::script::Fault;
@@ -81,7 +81,7 @@ const ELEMENTS: [&str; 6] = ["FLOAT32", "FLOAT64", "BFLOAT16", "FLOAT16", "INT8"
 const METRICS: [&str; 3] = ["L2", "IP", "COSINE"];
 
 /// The most fields, prefixes or stop words that are read. No server allows as many.
-const LISTED_MOST: u64 = 1 << 16;
+const MAX_LISTED: u64 = 1 << 16;
 
 /// Reads the values behind the id of a module. `None`, and nothing is read, for another module.
 pub(super) fn read(id: ModuleId, framer: &mut Framer<'_>) -> Result<Option<Vec<Index>>, Fault> {
@@ -113,7 +113,7 @@ struct Record<'r, 'f> {
 impl Record<'_, '_> {
     fn of_valkey(&mut self) -> Option<()> {
         let [_place, _version, count] = self.items.numbers()?;
-        for _ in 0..count.min(MOST_INDEXES as u64 + 2) {
+        for _ in 0..count.min(MAX_INDEXES as u64 + 2) {
             let section = Section::decode(&self.items.bytes()?[..]).ok()?;
             self.indexes.extend(section.index());
             for _ in 0..section.supplements {
@@ -127,7 +127,7 @@ impl Record<'_, '_> {
     /// Nothing marks the end of an index. So the names behind an unknown one are lost.
     fn of_redis(&mut self) -> Option<()> {
         let [_place, count] = self.items.numbers()?;
-        for number in 1..=count.min(MOST_INDEXES as u64 + 1) {
+        for number in 1..=count.min(MAX_INDEXES as u64 + 1) {
             let name = self.items.text()?;
             let definition = self.definition();
             let Some((definition, aliases)) = definition.and_then(|it| Some((it, self.texts()?)))
@@ -270,7 +270,7 @@ impl Record<'_, '_> {
     }
 
     fn count(&mut self) -> Option<u64> {
-        self.items.number().filter(|count| *count <= LISTED_MOST)
+        self.items.number().filter(|count| *count <= MAX_LISTED)
     }
 
     fn flag(&mut self) -> Option<bool> {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::rdb::{COUNTED_NAMES, Form, PACKED_NAMES, Piece, Source, put_length};
+use driftless_core::rdb::{COUNTED_NAMES, Chunk, Form, PACKED_NAMES, Source, put_length};
 
 use crate::backup::frame::Framer;
 use crate::backup::script::{Fault, Survey};
@@ -24,36 +24,36 @@ pub(super) fn form_of_reference(byte: u8) -> Option<Form> {
 
 impl Templates {
     /// Reads the record of a template: its id, a count, and the names.
-    pub(super) fn add(&mut self, framer: &mut Framer<'_>, most: usize) -> Result<(), Fault> {
+    pub(super) fn add(&mut self, framer: &mut Framer<'_>, max: usize) -> Result<(), Fault> {
         let id = framer.length()?;
         let count = framer.length()?;
         let mut start = Vec::new();
         put_length(&mut start, COUNTED_NAMES);
         put_length(&mut start, count);
-        framer.begin(&start, most);
+        framer.begin(&start, max);
         (0..count).try_for_each(|_| framer.string())?;
         let earlier = self.0.insert(id, (count, framer.end().map(Vec::from)));
         if earlier.is_some() || count == 0 { Err(Fault::Malformed) } else { Ok(()) }
     }
 
-    /// Reads a hash that refers to a template. Returns its body, unless that has over `most` bytes.
+    /// Reads a hash that refers to a template. Returns its body, unless that has over `max` bytes.
     pub(super) fn referring(
         &self,
         form: Form,
         framer: &mut Framer<'_>,
-        most: usize,
+        max: usize,
     ) -> Result<Option<Vec<u8>>, Fault> {
         let template = |id| self.0.get(&id).ok_or(Fault::Malformed);
         if form == Form::HashTemplateArray {
             let (count, names) = template(framer.length()?)?;
-            let values = strings(*count, framer, most)?;
+            let values = strings(*count, framer, max)?;
             return Ok(names
                 .as_deref()
                 .zip(values)
                 .map(|(names, values)| [names, values].concat()));
         }
-        let Some(values) = strings(1, framer, most)? else { return Ok(None) };
-        let id = Source::new(values).template_id(&mut Survey(|_: Piece<'_>| ()))?;
+        let Some(values) = strings(1, framer, max)? else { return Ok(None) };
+        let id = Source::new(values).template_id(&mut Survey(|_: Chunk<'_>| ()))?;
         Ok(template(id)?.1.as_deref().map(|names| [names, values].concat()))
     }
 }
@@ -62,7 +62,7 @@ impl Templates {
 pub(super) fn with_own_names(
     form: Form,
     framer: &mut Framer<'_>,
-    most: usize,
+    max: usize,
 ) -> Result<Option<Vec<u8>>, Fault> {
     let mut body = Vec::new();
     let layout = framer.length()?;
@@ -71,7 +71,7 @@ pub(super) fn with_own_names(
         PACKED_NAMES => {
             let names = strings(1, framer, usize::MAX)?.unwrap_or_default();
             body.extend_from_slice(names);
-            Source::new(names).listpack_len(&mut Survey(|_: Piece<'_>| ()))?
+            Source::new(names).listpack_len(&mut Survey(|_: Chunk<'_>| ()))?
         }
         COUNTED_NAMES => {
             let count = framer.length()?;
@@ -81,17 +81,17 @@ pub(super) fn with_own_names(
         }
         _ => return Err(Fault::Malformed),
     };
-    let values = strings(if form == Form::HashTemplateArray { count } else { 1 }, framer, most)?;
+    let values = strings(if form == Form::HashTemplateArray { count } else { 1 }, framer, max)?;
     Ok(values.map(|values| [&body, values].concat()))
 }
 
-/// The bytes of the next strings, unless they are more than `most`.
+/// The bytes of the next strings, unless they are more than `max`.
 fn strings<'r>(
     count: u64,
     framer: &'r mut Framer<'_>,
-    most: usize,
+    max: usize,
 ) -> Result<Option<&'r [u8]>, Fault> {
-    framer.begin(&[], most);
+    framer.begin(&[], max);
     (0..count).try_for_each(|_| framer.string())?;
     Ok(framer.end())
 }

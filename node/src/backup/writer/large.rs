@@ -8,7 +8,7 @@ use std::io::{self, Write as _};
 use driftless_core::command::contents::{Dumped, LargeKey, Part};
 use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{
-    self, Piece, Sink as _, StreamAssembly, checksum, module_frame, put_length, put_score,
+    self, Chunk, Sink as _, StreamAssembly, checksum, module_frame, put_length, put_score,
 };
 use driftless_core::store::Type;
 
@@ -53,7 +53,7 @@ impl Writer {
                 return Ok(self.key(key.keyspace.0, key.name, payload, expires_at)?);
             }
             Part::End => return self.open.take().map_or(Ok(()), |key| self.close(*key)),
-            Part::Piece(key, _) | Part::Stream(key, _) => key,
+            Part::Chunk(key, _) | Part::Stream(key, _) => key,
         };
         if self.open.is_none() {
             self.open = Some(Box::new(self.open(key)?));
@@ -65,7 +65,7 @@ impl Writer {
                 let mut emit = |words: &[&[u8]]| self.out.command(words);
                 let mut script = Script::resume(name, std::mem::take(progress), &mut emit);
                 match part {
-                    Part::Piece(_, piece) => script.take(piece)?,
+                    Part::Chunk(_, chunk) => script.take(chunk)?,
                     Part::Stream(_, part) => script.stream_part(part)?,
                     Part::Whole(_) | Part::End => unreachable!("they are written already"),
                 }
@@ -119,15 +119,15 @@ impl Spooled {
     fn add(&mut self, part: Part<'_>) -> Result<(), Fault> {
         self.count += 1;
         match part {
-            Part::Piece(_, Piece::String(bytes)) => self.spool.push(bytes)?,
-            Part::Piece(_, Piece::Element(string) | Piece::Member(string)) => {
+            Part::Chunk(_, Chunk::String(bytes)) => self.spool.push(bytes)?,
+            Part::Chunk(_, Chunk::Element(string) | Chunk::Member(string)) => {
                 self.string(string)?;
             }
-            Part::Piece(_, Piece::Scored(member, score)) => {
+            Part::Chunk(_, Chunk::Scored(member, score)) => {
                 self.string(member)?;
                 put_score(&mut self.scratch, score);
             }
-            Part::Piece(_, Piece::Field(field)) => {
+            Part::Chunk(_, Chunk::Field(field)) => {
                 self.earliest = self.earliest.into_iter().chain(field.expires_at).min();
                 put_length(&mut self.scratch, field.expires_at.unwrap_or(0));
                 self.string(field.name)?;
@@ -203,7 +203,7 @@ fn put_hash(
         for _name_and_value in 0..2 {
             let len = fields.length()?;
             put_length(&mut out.buffer, len);
-            fields.each_piece(len, |piece| out.write_all(piece))?;
+            fields.each_chunk(len, |chunk| out.write_all(chunk))?;
         }
     }
     Ok(form)
@@ -239,7 +239,7 @@ fn restore_module(
         out.write_all(bytes)
     };
     put(&before)?;
-    Framer::new(&mut text.reader(0..text.len())).each_piece(text.len(), &mut put)?;
+    Framer::new(&mut text.reader(0..text.len())).each_chunk(text.len(), &mut put)?;
     put(&behind)?;
     out.write_all(&sum.to_le_bytes())?;
     out.write_all(b"\r\n")?;

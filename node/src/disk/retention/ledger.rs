@@ -16,15 +16,15 @@ use serde::{Deserialize, Serialize};
 
 use super::lock;
 use crate::disk::private_draft;
-use crate::overview::FlushFacts;
-use crate::overview::undo::UndoRecord;
+use crate::status::overview::FlushFacts;
+use crate::status::overview::undo::UndoRecord;
 use crate::system::SMALL_STACK;
 
 pub(in crate::disk) const LEDGER: &str = "history.json";
 /// A snapshot may hide a flush, so it serves only for times that are this much later.
 const UNCERTAIN_MS: u64 = 1_000;
 /// Enough to undo two flushes one keyspace at a time.
-const MOST_UNDOS: usize = 32;
+const MAX_UNDOS: usize = 32;
 
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
@@ -54,7 +54,7 @@ struct Facts {
 
 impl Ledger {
     /// The number of flushes that a node keeps, and that `driftless status` shows.
-    pub(crate) const MOST_FLUSHES: usize = 5;
+    pub(crate) const MAX_FLUSHES: usize = 5;
 
     /// Reads that of a data directory, or begins one whose history reaches back to `from`.
     pub(super) fn open(path: &Path, from: WallTime) -> Self {
@@ -110,7 +110,7 @@ impl Ledger {
     /// Notes that a client has sent a flush to this node.
     pub(crate) fn note_flush(self: &Arc<Self>, node: NodeId, flush: &Flush) {
         self.change(|Facts { flushes, .. }| {
-            if flushes.len() >= Self::MOST_FLUSHES {
+            if flushes.len() >= Self::MAX_FLUSHES {
                 flushes.pop_front();
             }
             flushes.push_back(FlushFacts {
@@ -128,7 +128,7 @@ impl Ledger {
     /// Notes that `driftless restore` has undone a flush.
     pub(crate) fn note_undo(self: &Arc<Self>, record: UndoRecord) {
         self.change(|Facts { undos, .. }| {
-            if undos.len() >= MOST_UNDOS {
+            if undos.len() >= MAX_UNDOS {
                 undos.pop_front();
             }
             undos.push_back(record);

@@ -14,10 +14,10 @@ use std::time::Duration;
 use driftless_core::{AppliedFlush, FileId, WallTime};
 
 use super::{after, lock};
-use crate::clock;
 use crate::disk::claim::replace;
 use crate::disk::live::{names_in, segment_number};
 use crate::disk::names::{file_name, parse_name};
+use crate::system::clock;
 
 /// Each line has the name of a file, and the Unix time of the last flush that needs it.
 pub(in crate::disk) const PINS: &str = "pins";

@@ -57,7 +57,7 @@ impl Clients {
         }
     }
 
-    /// Disconnects a client: at once if it was killed, else once its answers are sent.
+    /// Disconnects a client: at once if it was killed, else once its replies are sent.
     pub(in crate::engine) fn close(&mut self, id: u32, standing: Standing) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
         client.closing = true;

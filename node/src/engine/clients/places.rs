@@ -11,8 +11,8 @@ use crate::engine::stream::Stream;
 use crate::inbox::{Inbox, Note, Token};
 use crate::net::{self, Claimant, Prelude};
 
-/// Redis clients and the sessions of the other doors count separately. So a node that is full of
-/// the former still answers over HTTP.
+/// Redis clients and the sessions of the other listeners count separately. So a node that is full
+/// of the former still answers over HTTP.
 #[derive(Debug)]
 pub(in crate::engine) struct Places {
     admission: Arc<Admission>,
@@ -25,10 +25,10 @@ impl Places {
         Self { sockets: admission.sockets(engine), sessions: Tally::default(), admission }
     }
 
-    /// Takes one of `most` places, unless the client needs none.
-    pub(super) fn take(&self, client: &NewClient, most: usize) -> Result<Option<Counted>, Limit> {
-        let take = |tally: &Tally, most: usize| {
-            if tally.count() < most { Ok(Some(tally.add())) } else { Err(Limit::MaxClients) }
+    /// Takes one of `max` places, unless the client needs none.
+    pub(super) fn take(&self, client: &NewClient, max: usize) -> Result<Option<Counted>, Limit> {
+        let take = |tally: &Tally, max: usize| {
+            if tally.count() < max { Ok(Some(tally.add())) } else { Err(Limit::MaxClients) }
         };
         let has_spare_place = client.prelude.as_ref().is_some_and(|it| it.has_spare_place);
         match &client.stream {
@@ -36,8 +36,8 @@ impl Places {
             Stream::Socket(stream) if !net::may_keep(Claimant::Client, stream.socket()) => {
                 Err(Limit::OpenFiles)
             }
-            Stream::Socket(_) => take(&self.sockets, most),
-            Stream::Local { addresses: Some(_), .. } => take(&self.sessions, most + SPARE_PLACES),
+            Stream::Socket(_) => take(&self.sockets, max),
+            Stream::Local { addresses: Some(_), .. } => take(&self.sessions, max + SPARE_PLACES),
             // The node's own work, such as a backup.
             Stream::Local { addresses: None, .. } => Ok(None),
         }
@@ -50,7 +50,7 @@ impl Clients {
     pub(super) fn turn_away(&self, client: NewClient, limit: Limit, inbox: &Arc<Inbox>) {
         let NewClient { stream, in_cluster_mode, prelude, .. } = client;
         let admission = self.places.admission.clone();
-        let is_unread = prelude.is_none_or(|it| it.answered.is_empty() && it.unread.is_empty());
+        let is_unread = prelude.is_none_or(|it| it.replied.is_empty() && it.unread.is_empty());
         let socket = stream.socket().filter(|_| is_unread);
         let look = socket.and_then(|socket| admission.try_look(limit, socket));
         match (stream, look) {

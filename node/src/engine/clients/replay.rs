@@ -24,14 +24,14 @@ pub(super) struct Replay {
 impl Clients {
     /// Lets a new client begin with its prelude.
     pub(super) fn begin_with(&mut self, id: u32, prelude: Prelude) {
-        let Prelude { answered, is_needed, unread, .. } = prelude;
+        let Prelude { replied, is_needed, unread, .. } = prelude;
         let client = &mut self.open[id as usize];
         let connection = client.connection.as_mut().expect("it has just connected");
-        self.received += (answered.len() + unread.len()) as u64;
+        self.received += (replied.len() + unread.len()) as u64;
         connection.put_ahead(&unread);
-        if !answered.is_empty() {
-            let replay = Replay { untaken: answered.len(), is_needed, replied: Vec::new() };
-            connection.unused = answered;
+        if !replied.is_empty() {
+            let replay = Replay { untaken: replied.len(), is_needed, replied: Vec::new() };
+            connection.unused = replied;
             client.replay = Some(Box::new(replay));
             client.halted = true;
             self.halted.push(id);
@@ -46,8 +46,8 @@ impl Clients {
         let connection = client.connection.as_mut().expect("the caller has looked");
         if replay.untaken > 0 {
             let bytes = &connection.unused[..replay.untaken];
-            let most = self.limits.command_bytes;
-            let (used, _) = request_all(turn, ClientId(id), bytes, &mut self.args, most);
+            let max = self.limits.command_bytes;
+            let (used, _) = request_all(turn, ClientId(id), bytes, &mut self.args, max);
             replay.untaken -= used;
             connection.used(used);
         }

@@ -10,7 +10,7 @@ use crate::engine::connection::{Connection, State};
 use crate::log::Eviction;
 use crate::memory::Messages;
 
-/// A client keeps no larger buffer for answers.
+/// A client keeps no larger buffer for replies.
 const KEEP_REPLY_BYTES: usize = 4 << 10;
 /// The larger ones serve all clients, and together have the size of this many spare buffers.
 const SPARE_BUFFERS: usize = 4;
@@ -42,7 +42,7 @@ impl Clients {
             }
             self.reply(id, bytes.len(), engine, |connection| connection.send_buffer(bytes));
         });
-        replies.trim_spare(SPARE_BUFFERS * engine.books().budget().spare_buffer());
+        replies.trim_spare(SPARE_BUFFERS * engine.accounts().budget().spare_buffer());
     }
 
     /// Sends `length` bytes to one client.

@@ -11,8 +11,8 @@ use crate::memory::{Claim, MODEST_BYTES};
 
 /// Bytes that a thread reads ahead of the engine, while there is much room.
 const AHEAD_BYTES: usize = 64 << 10;
-/// The same within a large command, for which the engine has claimed the room.
-pub(super) const MOST_AHEAD_BYTES: usize = 256 << 10;
+/// The same within a large command, for which the engine has claimed the headroom.
+pub(super) const MAX_AHEAD_BYTES: usize = 256 << 10;
 /// A larger buffer is freed once it is empty: there may be many clients.
 const KEEP_BYTES: usize = 256;
 
@@ -100,10 +100,10 @@ impl Received {
     }
 
     /// Bytes that the thread may read now.
-    pub(super) fn room(&self) -> usize {
-        let least = if self.claim.is_tight() { MODEST_BYTES } else { AHEAD_BYTES };
-        let most = self.expected.clamp(least, MOST_AHEAD_BYTES);
-        if self.end.is_some() { 0 } else { most.saturating_sub(self.bytes.len()) }
+    pub(super) fn headroom(&self) -> usize {
+        let min = if self.claim.is_tight() { MODEST_BYTES } else { AHEAD_BYTES };
+        let max = self.expected.clamp(min, MAX_AHEAD_BYTES);
+        if self.end.is_some() { 0 } else { max.saturating_sub(self.bytes.len()) }
     }
 
     pub(super) fn push(&mut self, bytes: &[u8]) {

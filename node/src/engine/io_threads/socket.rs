@@ -47,7 +47,7 @@ impl Socket {
         let mut mailbox = shared.mailbox();
         outgoing.append(&mut mailbox.queued);
         mailbox.taken = unsent(outgoing, stream);
-        let room = mailbox.received.room();
+        let headroom = mailbox.received.headroom();
         let was_broken = mailbox.is_broken;
         let ending = mailbox.ending.take();
         drop(mailbox);
@@ -60,7 +60,7 @@ impl Socket {
             place.take().expect("it was just used").end(ending);
             return ControlFlow::Break(());
         }
-        let Read { count, end } = read(stream, waker, &mut buffer[..room]);
+        let Read { count, end } = read(stream, waker, &mut buffer[..headroom]);
 
         let mailbox = &mut *shared.mailbox();
         let before = std::mem::replace(&mut mailbox.taken, unsent(outgoing, stream));
@@ -73,7 +73,7 @@ impl Socket {
         received.push(&buffer[..count]);
         received.end = received.end.or(end);
         // The socket may hold more then, and reports nothing until a read finds it empty.
-        received.is_full = count == room && received.end.is_none();
+        received.is_full = count == headroom && received.end.is_none();
         if received.is_full && received.is_empty() {
             ready.mark();
         }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use slab::Slab;
 use tokio::sync::mpsc;
 
-use super::mailbox::{MOST_AHEAD_BYTES, Shared};
+use super::mailbox::{MAX_AHEAD_BYTES, Shared};
 use super::socket::Socket;
 use crate::inbox::{Inbox, ReadyQueue, Token};
 use crate::net::{self, Detached};
@@ -43,7 +43,7 @@ impl Thread {
     /// Serves sockets until all engines have ended, and their last replies are written.
     pub(super) async fn run(mut self) {
         let mut tokens = Vec::new();
-        let mut buffer = vec![0; MOST_AHEAD_BYTES];
+        let mut buffer = vec![0; MAX_AHEAD_BYTES];
         loop {
             let flow = poll_fn(|context| self.poll_work(context, &mut tokens)).await;
             for batch in tokens.chunks(BATCH) {

@@ -161,8 +161,8 @@ impl Call<'_> {
     /// which levels its sender speaks, but each release hangs up on one that it does not know.
     async fn meets_old_release(self) -> bool {
         // The last call rules out a node that has just finished its start.
-        for (level, is_answered) in [(Level::FIRST, true), (Level::LOWEST, false)] {
-            if self.answers(versions::question(self.ours, level)).await.ok() != Some(is_answered) {
+        for (level, has_reply) in [(Level::FIRST, true), (Level::LOWEST, false)] {
+            if self.replies(versions::question(self.ours, level)).await.ok() != Some(has_reply) {
                 return false;
             }
         }
@@ -170,7 +170,7 @@ impl Call<'_> {
     }
 
     /// Whether a question gets a reply. A refusal counts as one.
-    async fn answers(self, question: Hello) -> Result<bool, HelloError> {
+    async fn replies(self, question: Hello) -> Result<bool, HelloError> {
         let outcome = self.in_time(async {
             let mut stream = self.connect().await?;
             question.send(&mut stream).await?;

@@ -27,8 +27,8 @@ impl Changes {
         // CONFIG RESETSTAT lets the count begin again.
         let commands = now.write_commands.checked_sub(self.write_commands);
         // A command is counted when it arrives, and may change its keys only after the next save.
-        let least = u64::from(now.versions != self.versions);
+        let min = u64::from(now.versions != self.versions);
         *self = now;
-        commands.unwrap_or(self.write_commands).max(least)
+        commands.unwrap_or(self.write_commands).max(min)
     }
 }

@@ -15,11 +15,11 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::admission::REFUSAL;
-use crate::answer::Answer;
-use crate::doors::Lobby;
 use crate::local_client::LocalClients;
 use crate::net::{self, Claimant, Stream, TcpStream};
 use crate::node::Node;
+use crate::protocols::Lobby;
+use crate::reply::Reply;
 use crate::standalone::Host;
 use crate::tls::{Incoming, Port};
 
@@ -136,7 +136,7 @@ impl Entrance {
             return self.host.has_password();
         }
         let mut session = LocalClients::new(self.node.inboxes.clone()).open_own();
-        let Ok(Answer::Array(user)) = session.call(&["ACL", "GETUSER", "default"]).await else {
+        let Ok(Reply::Array(user)) = session.call(&["ACL", "GETUSER", "default"]).await else {
             return false;
         };
         let [_, flags, ..] = &user[..] else { return false };

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use driftless_core::EngineId;
-use driftless_core::room::Occupancy;
+use driftless_core::headroom::Occupancy;
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::task::spawn_blocking;
 
@@ -68,8 +68,8 @@ impl Running for Handle {
     }
 
     fn needed_disk(&self) -> u64 {
-        let room = self.status.engines()[0].room;
-        room.as_ref().map_or(0, Occupancy::needed_free_disk)
+        let headroom = self.status.engines()[0].headroom;
+        headroom.as_ref().map_or(0, Occupancy::needed_free_disk)
     }
 
     fn note_progress(&self, read_bytes: u64, all_bytes: u64) {

@@ -12,8 +12,9 @@ use tokio::time::timeout;
 use super::Handle;
 use super::changes::Changes;
 use crate::inbox::Note;
+use crate::net;
 use crate::standalone::{Occasion, Save};
-use crate::{clock, net};
+use crate::system::clock;
 
 /// The time between two looks at the save rules.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

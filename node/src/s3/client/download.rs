@@ -26,9 +26,9 @@ pub(crate) struct Download {
     /// The tag of its version.
     tag: String,
     bytes: u64,
-    /// The offset behind `piece`.
+    /// The offset behind `chunk`.
     received: u64,
-    piece: Bytes,
+    chunk: Bytes,
     rest: Option<Task<Bytes>>,
 }
 
@@ -37,7 +37,7 @@ impl Download {
         let (meta, rest) = get(&bucket, &key, GetOptions::new())?;
         let bytes = meta.size;
         let tag = meta.e_tag.ok_or_else(Failure::not_s3)?;
-        Ok(Self { bucket, key, tag, bytes, received: 0, piece: Bytes::new(), rest: Some(rest) })
+        Ok(Self { bucket, key, tag, bytes, received: 0, chunk: Bytes::new(), rest: Some(rest) })
     }
 
     /// The bytes of the whole object.
@@ -49,19 +49,19 @@ impl Download {
     pub(crate) fn rewind(&mut self) {
         if self.received > 0 {
             self.received = 0;
-            self.piece = Bytes::new();
+            self.chunk = Bytes::new();
             self.rest = None;
         }
     }
 
-    fn next_piece(&mut self) -> io::Result<Bytes> {
+    fn next_chunk(&mut self) -> io::Result<Bytes> {
         let mut fruitless = 0;
         loop {
             let rest = self.rest.take().map_or_else(|| self.resume(), Ok)?;
             match rest.wait() {
-                Ok(piece) => {
+                Ok(chunk) => {
                     self.rest = Some(rest);
-                    return Ok(piece);
+                    return Ok(chunk);
                 }
                 Err(error) if fruitless == FRUITLESS => return Err(error),
                 Err(_) => fruitless += 1,
@@ -89,17 +89,17 @@ impl Download {
 
 impl Read for Download {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() && self.received < self.bytes {
-            self.piece = self.next_piece()?;
-            self.received += self.piece.len() as u64;
+        while self.chunk.is_empty() && self.received < self.bytes {
+            self.chunk = self.next_chunk()?;
+            self.received += self.chunk.len() as u64;
         }
-        let count = buffer.len().min(self.piece.len());
-        self.piece.copy_to_slice(&mut buffer[..count]);
+        let count = buffer.len().min(self.chunk.len());
+        self.chunk.copy_to_slice(&mut buffer[..count]);
         Ok(count)
     }
 }
 
-/// Waits for the head of the reply. The task yields the pieces of its body.
+/// Waits for the head of the reply. The task yields the chunks of its body.
 fn get(
     bucket: &Bucket,
     key: &str,
@@ -112,9 +112,9 @@ fn get(
         match object.folder.get_opts(&object.name, options).await {
             Ok(reply) => {
                 _ = tell.send(Ok(reply.meta.clone()));
-                let mut pieces = reply.into_stream();
-                while let Some(piece) = pieces.next().await {
-                    if results.send(piece.map_err(Failure::from)).is_err() {
+                let mut chunks = reply.into_stream();
+                while let Some(chunk) = chunks.next().await {
+                    if results.send(chunk.map_err(Failure::from)).is_err() {
                         break;
                     }
                 }

@@ -28,7 +28,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// Retries also end after this many times the time limit of one attempt.
 const TIMEOUTS: u32 = 3;
-/// Time limit for a reply, and for each further piece of it.
+/// Time limit for a reply, and for each further chunk of it.
 const SILENCE: Duration = Duration::from_secs(30);
 /// A body adds the time that it takes at this rate.
 const SLOWEST_BYTES_PER_S: u64 = 256 << 10;

@@ -20,8 +20,8 @@ const EQUAL_PARTS: u16 = 7_000;
 /// From there on, their size doubles after this many, so that an object can have terabytes.
 const PARTS_PER_DOUBLING: u16 = 300;
 /// S3 takes no part above 5 GB, and no more than 10,000.
-const MOST_DOUBLINGS: u16 = 8;
-const MOST_PARTS: u16 = 10_000;
+const MAX_DOUBLINGS: u16 = 8;
+const MAX_PARTS: u16 = 10_000;
 
 /// An object that is being written. Dropping it discards its parts.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl Upload {
 
     fn send_part(&mut self) -> io::Result<()> {
         self.await_part()?;
-        if self.parts == MOST_PARTS {
+        if self.parts == MAX_PARTS {
             return Err(io::Error::other("the object is too large for S3"));
         }
         let bucket = self.bucket.clone();
@@ -96,9 +96,9 @@ impl Write for Upload {
         if self.filling.len() == part_bytes(self.parts) {
             self.send_part()?;
         }
-        let room = part_bytes(self.parts) - self.filling.len();
-        let count = bytes.len().min(room);
-        self.filling.reserve_exact(room);
+        let headroom = part_bytes(self.parts) - self.filling.len();
+        let count = bytes.len().min(headroom);
+        self.filling.reserve_exact(headroom);
         self.filling.extend_from_slice(&bytes[..count]);
         Ok(count)
     }
@@ -139,7 +139,7 @@ fn checksum(part: &[u8]) -> HeaderMap {
 /// The size of the part that follows `sent` others.
 fn part_bytes(sent: u16) -> usize {
     let larger = (sent + 1).saturating_sub(EQUAL_PARTS);
-    PART_BYTES << larger.div_ceil(PARTS_PER_DOUBLING).min(MOST_DOUBLINGS)
+    PART_BYTES << larger.div_ceil(PARTS_PER_DOUBLING).min(MAX_DOUBLINGS)
 }
 
 #[cfg(test)]
@@ -148,13 +148,13 @@ mod tests {
 
     #[test]
     fn a_backup_of_100_gb_has_equal_parts() {
-        let equal = (0..MOST_PARTS).map(part_bytes).take_while(|&bytes| bytes == PART_BYTES);
+        let equal = (0..MAX_PARTS).map(part_bytes).take_while(|&bytes| bytes == PART_BYTES);
         assert!(equal.sum::<usize>() > 100 << 30);
     }
 
     #[test]
     fn parts_within_the_limits_of_s3_hold_terabytes() {
-        assert!((0..MOST_PARTS).all(|sent| (5 << 20..=5 << 30).contains(&part_bytes(sent))));
-        assert!((0..MOST_PARTS).map(part_bytes).sum::<usize>() > 4_000_000_000_000);
+        assert!((0..MAX_PARTS).all(|sent| (5 << 20..=5 << 30).contains(&part_bytes(sent))));
+        assert!((0..MAX_PARTS).map(part_bytes).sum::<usize>() > 4_000_000_000_000);
     }
 }

@@ -23,11 +23,11 @@ pub(crate) fn judge<'e>(
 ) -> Option<String> {
     let Options { limits, workload, .. } = options;
     let generated = Some(workload.large_bytes as usize).filter(|bytes| *bytes > 0);
-    let mut most = LARGEST_AT_ONCE * generated.unwrap_or(limits.command_bytes);
+    let mut max = LARGEST_AT_ONCE * generated.unwrap_or(limits.command_bytes);
     let mut arriving = 0;
     for engine in engines {
-        let share = engine.books().budget().share(Holder::Links);
-        most += share;
+        let share = engine.accounts().budget().share(Holder::Links);
+        max += share;
         arriving += engine.arriving_bytes();
         for view in engine.partitions().filter_map(|partition| engine.view(partition)) {
             // A write shows that it is large only once its first parts are there.
@@ -35,9 +35,9 @@ pub(crate) fn judge<'e>(
             arriving += view.partial_write_bytes().saturating_sub(first_parts);
         }
     }
-    (arriving > most).then(|| {
+    (arriving > max).then(|| {
         format!(
-            "`{arriving}` bytes of large items arrive at `n{}`, which has room for {most}",
+            "`{arriving}` bytes of large items arrive at `n{}`, which has room for {max}",
             node + 1
         )
     })

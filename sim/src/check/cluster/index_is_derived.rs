@@ -10,7 +10,7 @@
 use driftless_core::store::IndexState;
 use driftless_core::{Engine, Keyspace, PartitionId, ReplicaView};
 
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "IndexIsDerived";

@@ -23,7 +23,7 @@ use driftless_core::{NodeId, PartitionId, Role, Span, Term};
 use crate::check::cluster_view::{ClusterView, Partition, Replica, Violations};
 use crate::check::history::{History, Reply};
 use crate::check::observe::Moment;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const CONVERGED: &str = "Converged";
@@ -84,8 +84,8 @@ pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
         let grown = newest_term(partition).0.saturating_sub(term.0);
         // A replica that starts may win an election, and then the preferred leader takes over
         // again.
-        let most = TERMS_AFTER_HEAL + 2 * (partition.starts() - starts);
-        if heal.silent && grown > most {
+        let max = TERMS_AFTER_HEAL + 2 * (partition.starts() - starts);
+        if heal.silent && grown > max {
             found.report(TERM_GROWTH, || {
                 format!("partition {}: its term grew by {grown} after the heal", partition.id.0)
             });
@@ -93,21 +93,21 @@ pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
     }
 }
 
-/// Checks commands without an answer. `patience`: how long they may wait.
-pub(crate) fn answered(
+/// Checks commands without a reply. `timeout`: how long they may wait.
+pub(crate) fn replied(
     history: &History,
     cluster: &ClusterView,
     heal: &Heal,
-    patience: Span,
+    request_timeout: Span,
     found: &mut Violations,
 ) {
     let lacks_majority = cluster.partitions().any(|partition| !has_sound_core(partition, heal));
     let waits = history.operations().iter().find(|operation| {
         let since = operation.invoked_at.max(heal.at);
-        let answered = operation.completed_at.is_some();
-        !answered
+        let replied = operation.completed_at.is_some();
+        !replied
             && !operation.gone
-            && since.0.saturating_add(patience.0) < found.at.0
+            && since.0.saturating_add(request_timeout.0) < found.at.0
             && !Excuse::MajorityLost.count_if(lacks_majority)
     });
     if let Some(operation) = waits {
@@ -129,13 +129,13 @@ pub(crate) fn terms_bounded(cluster: &ClusterView, election_timeout: Span, found
     for partition in cluster.partitions() {
         let rounds = found.at.0 / election_timeout.0.max(1) + 1;
         // A restarted replica campaigns early, and at once if it is the only voter.
-        let most =
+        let max =
             (rounds + TERMS_AFTER_HEAL) * partition.replicas.len() as u64 + partition.starts();
         let newest = newest_term(partition);
         let term = newest.generation() + newest.within_generation();
-        if term > most {
+        if term > max {
             found.report(TERM_GROWTH, || {
-                format!("partition {}: term {term}; at most {most} were expected", partition.id.0)
+                format!("partition {}: term {term}; at most {max} were expected", partition.id.0)
             });
         }
     }

@@ -17,15 +17,15 @@ pub(crate) const NAME: &str = "MembersConverged";
 pub(crate) fn mistake(members: &MembershipLattice, core: &[NodeId], nodes: u32) -> Option<String> {
     for &observer in core {
         for subject in (1..=nodes).map(NodeId).filter(|subject| *subject != observer) {
-            let lives = core.contains(&subject);
+            let boots = core.contains(&subject);
             let belief = members.belief(observer, subject);
             let right = match belief {
-                Some(Liveness::Alive) => lives,
+                Some(Liveness::Alive) => boots,
                 Some(Liveness::Suspect) => false,
-                Some(Liveness::Dead | Liveness::Left) | None => !lives,
+                Some(Liveness::Dead | Liveness::Left) | None => !boots,
             };
             if !right {
-                let truth = if lives { "which is alive" } else { "which stays broken" };
+                let truth = if boots { "which is alive" } else { "which stays broken" };
                 let observer = observer.0;
                 let subject = subject.0;
                 return Some(format!(

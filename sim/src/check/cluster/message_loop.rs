@@ -1,6 +1,6 @@
 //! **`MessageLoop`**: nodes do not answer each other's messages without end. A chain of messages
-//! soon leads to a write or an answer to a client, or waits for a timer. Only the chunks of a
-//! snapshot and the pieces of a long message may form a longer chain, and the log for an empty
+//! soon leads to a write or a reply to a client, or waits for a timer. Only the chunks of a
+//! snapshot and the fragments of a long message may form a longer chain, and the log for an empty
 //! replica on links that reorder.
 //!
 //! Finds: `UnreachableLeaderFollowed`.
@@ -16,7 +16,7 @@ pub(crate) struct Chain(u32);
 
 impl Chain {
     /// The longest chain allowed. A leader needs far fewer messages to probe a follower.
-    pub(crate) const MOST: Self = Self(500);
+    pub(crate) const MAX: Self = Self(500);
 
     /// The chain of the messages in `out`, if this was the longest one among the turn's inputs.
     #[must_use]

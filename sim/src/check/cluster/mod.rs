@@ -1,10 +1,10 @@
 //! Checkers of the whole cluster: membership, rings and progress.
 
 pub(crate) mod arrivals_fit;
+pub(crate) mod boot_grows;
 pub(crate) mod catches_up;
 pub(crate) mod false_suspicion;
 pub(crate) mod index_is_derived;
-pub(crate) mod life_grows;
 pub mod liveness;
 pub(crate) mod majority_goes_on;
 pub(crate) mod members_converged;

@@ -20,7 +20,7 @@ use driftless_core::ring::{NodeRole, Ring, Row, State};
 use driftless_core::{Epoch, NodeId, PartitionId};
 
 use crate::check::Moment;
-use crate::queue::SECOND;
+use crate::hardware::queue::SECOND;
 
 /// The name in violations.
 pub(crate) const AGREEMENT: &str = "RingAgreement";
@@ -111,10 +111,9 @@ impl Rings {
         // Eventual partitions have a table of their own.
         let tables = 1 + usize::from(ring.eventual_partitioning().is_some());
         let share = |nodes: usize| tables * (partitions * ring.factor().min(nodes)).div_ceil(nodes);
-        let most: usize =
-            (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
-        (self.only_joins && moved > most && moved > most + 2 * self.called_off())
-            .then(|| (FEW_MOVES, format!("{moved} replicas have moved, and {most} were enough")))
+        let max: usize = (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
+        (self.only_joins && moved > max && moved > max + 2 * self.called_off())
+            .then(|| (FEW_MOVES, format!("{moved} replicas have moved, and {max} were enough")))
     }
 
     /// The replicas that were on their way to a node, and have not arrived there.

@@ -16,13 +16,13 @@ use driftless_core::ids::KEYSPACES;
 use driftless_core::store::{Content, Type};
 use driftless_core::{Engine, Keyspace};
 
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "ShortTurns";
 
 /// The call of a script may always visit this many items.
-const LEAST_STEPS: usize = 64;
+const MIN_STEPS: usize = 64;
 /// A script rounds the limit up to a power of two. A command may then walk its items four times:
 /// to find, to claim, to return and to remove them.
 const VISITS_A_STEP: usize = 2 * 4;
@@ -80,10 +80,10 @@ fn longest_list(engine: &Engine) -> usize {
 /// The work of one turn so far.
 #[derive(Debug, Default)]
 struct TurnWork {
-    most_of_task: usize,
-    most_of_partition: usize,
+    max_of_task: usize,
+    max_of_partition: usize,
     /// Another thread can take over a command with up to this many keys.
-    most_keys: usize,
+    max_keys: usize,
     /// The tasks that have not ended, outermost first.
     open: Vec<OpenTask>,
     background: usize,
@@ -96,7 +96,7 @@ struct TurnWork {
 /// The bytes of the replies to writes.
 #[derive(Debug, Default)]
 struct Replies {
-    most: usize,
+    max: usize,
     sum: usize,
     largest: usize,
 }
@@ -109,9 +109,9 @@ impl Replies {
 
     /// The last reply of a turn may pass the bound, as may a long command of each partition.
     fn judge(&self, partitions: usize) -> Option<String> {
-        let most = self.most.saturating_add(self.largest * (partitions + 1));
+        let max = self.max.saturating_add(self.largest * (partitions + 1));
         let sum = self.sum;
-        (sum > most).then(|| format!("writes build {sum} bytes of replies, of {most} allowed"))
+        (sum > max).then(|| format!("writes build {sum} bytes of replies, of {max} allowed"))
     }
 }
 
@@ -123,14 +123,14 @@ struct OpenTask {
 
 impl TurnWork {
     fn new(limits: &Limits) -> Self {
-        let steps = limits.steps.max(limits.write_steps).max(LEAST_STEPS);
-        let most_of_task = steps.saturating_mul(VISITS_A_STEP);
+        let steps = limits.steps.max(limits.write_steps).max(MIN_STEPS);
+        let max_of_task = steps.saturating_mul(VISITS_A_STEP);
         // An item takes at least one byte of a chunk.
-        let most_of_partition = most_of_task.saturating_add(limits.chunk_bytes + FIXED_VISITS);
-        let most_keys = limits.steps.min(limits.write_steps);
-        let most = limits.write_steps.saturating_mul(REPLY_BYTES_A_STEP);
-        let replies = Replies { most, ..Replies::default() };
-        Self { most_of_task, most_of_partition, most_keys, replies, ..Self::default() }
+        let max_of_partition = max_of_task.saturating_add(limits.chunk_bytes + FIXED_VISITS);
+        let max_keys = limits.steps.min(limits.write_steps);
+        let max = limits.write_steps.saturating_mul(REPLY_BYTES_A_STEP);
+        let replies = Replies { max, ..Replies::default() };
+        Self { max_of_task, max_of_partition, max_keys, replies, ..Self::default() }
     }
 
     fn note(&mut self, effort: Effort) {
@@ -146,25 +146,25 @@ impl TurnWork {
 
     fn end_task(&mut self) {
         let OpenTask { task, visits } = self.open.pop().expect("a task ends within its turn");
-        let most = self.most_of_task.saturating_add(match task {
+        let max = self.max_of_task.saturating_add(match task {
             Task::Command { name: "flushall" | "flushdb", .. } => FLUSH_VISITS,
             Task::Command { name: "object|encoding" | "debug|object", .. } => ENCODING_VISITS,
             // A step removes 16 records of a stream, or compares 8 of them twice.
             Task::Command { name: "xadd" | "xgroup|destroy" | "xreadgroup" | "xtrim", bytes } => {
-                self.most_of_task.saturating_mul(2).saturating_add(bytes)
+                self.max_of_task.saturating_mul(2).saturating_add(bytes)
             }
             Task::Command { name: "ring|import", bytes } => SWEEP_VISITS + bytes,
             Task::Command { bytes, .. } => bytes,
             _ => 0,
         });
-        if visits <= most {
+        if visits <= max {
             return;
         }
         let removes_range =
             matches!(task, Task::Command { name, .. } if name.starts_with("zremrange"));
         match self.open.first().map_or(task, |outermost| outermost.task) {
             Task::Command { name: "ring|import", bytes } => {
-                self.patched = self.patched.max((visits - most).div_ceil(1 + bytes / PATCH_BYTES));
+                self.patched = self.patched.max((visits - max).div_ceil(1 + bytes / PATCH_BYTES));
             }
             Task::EventualTransaction if self.needs_whole_store(task) => {
                 Excuse::LongEventualTransaction.count();
@@ -172,8 +172,8 @@ impl TurnWork {
             Task::EventualWrite | Task::EventualTransaction if removes_range => {
                 Excuse::LongEventualRemoval.count();
             }
-            Task::FlushingPiece => Excuse::LongFlushingPiece.count(),
-            _ => self.too_long = Some(format!("{task:?} visits {visits} items of {most} allowed")),
+            Task::FlushingWriteSet => Excuse::LongFlushingWriteSet.count(),
+            _ => self.too_long = Some(format!("{task:?} visits {visits} items of {max} allowed")),
         }
     }
 
@@ -182,7 +182,7 @@ impl TurnWork {
         let Task::Command { name, bytes } = task else { return false };
         let combines_keys = ["union", "inter", "diff"].iter().any(|part| name.contains(part));
         matches!(name, "keys" | "scan" | "sort" | "sort_ro")
-            || combines_keys && bytes > self.most_keys
+            || combines_keys && bytes > self.max_keys
     }
 
     fn judge(
@@ -194,12 +194,11 @@ impl TurnWork {
         if self.patched > 0 && !Excuse::LongPatch.count_if(self.patched <= longest_list()) {
             return Some("an import visits more items than the patches of lists explain".into());
         }
-        let most =
-            self.most_of_partition.saturating_mul(partitions + 1).saturating_add(input_bytes);
+        let max = self.max_of_partition.saturating_mul(partitions + 1).saturating_add(input_bytes);
         let visits = self.background;
-        let what = || format!("background work visits {visits} items of {most} allowed");
+        let what = || format!("background work visits {visits} items of {max} allowed");
         let too_long = self.too_long.or_else(|| self.replies.judge(partitions));
-        too_long.or_else(|| (visits > most).then(what))
+        too_long.or_else(|| (visits > max).then(what))
     }
 }
 
@@ -231,7 +230,7 @@ mod tests {
         let [members, import] =
             ["smembers", "ring|import"].map(|name| Task::Command { name, bytes: 0 });
         assert!(!passes(&[Task::EventualTransaction, members], 801));
-        let most = 800 + SWEEP_VISITS + 500;
-        assert!(passes(&[import], most) && !passes(&[import], most + 1));
+        let max = 800 + SWEEP_VISITS + 500;
+        assert!(passes(&[import], max) && !passes(&[import], max + 1));
     }
 }

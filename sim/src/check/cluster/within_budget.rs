@@ -1,7 +1,7 @@
 //! **`WithinBudget`**: clients make an engine hold at most their share and one item.
 //! **`MemoryReturned`**: once they have left, the engine holds nothing for them.
 //!
-//! The books may be wrong, so the first also goes by what clients know to be in the node.
+//! The accounts may be wrong, so the first also goes by what clients know to be in the node.
 //!
 //! Closing clients comes too late for replies that are built already, so their peak counts too.
 //!
@@ -9,7 +9,7 @@
 //! `WriteReplyNeverWaits`, `BatchIgnoresRoom`, `ScriptRepliesCannotWait`.
 
 use driftless_core::Engine;
-use driftless_core::budget::{Books, Budget, Holder};
+use driftless_core::budget::{Accounts, Budget, Holder};
 use driftless_core::config::Limits;
 
 /// The name in reports of too much memory.
@@ -36,7 +36,7 @@ pub(crate) fn of_process(limits: &Limits) -> Budget {
     if !has_process(limits) {
         return Budget::default();
     }
-    // Where pieces are small, long commands exceed the share of links.
+    // Where chunks are small, long commands exceed the share of links.
     let budget = Budget::of_process(8 << 30).with_share(Holder::Links, 4 * limits.chunk_bytes);
     budget.with_share(Holder::Log, 1 << 20)
 }
@@ -53,15 +53,15 @@ pub(crate) fn limit(budget: Budget, limits: &Limits) -> Budget {
     holders.fold(budget, |budget, holder| budget.with_share(holder, SHARE / HOLDERS.len()))
 }
 
-/// What clients hold by the books.
-pub(crate) fn booked(books: &Books) -> usize {
-    HOLDERS.into_iter().map(|holder| books.held(holder)).sum()
+/// What clients hold by the accounts.
+pub(crate) fn accounted(accounts: &Accounts) -> usize {
+    HOLDERS.into_iter().map(|holder| accounts.held(holder)).sum()
 }
 
-/// What is wrong with these books, or with the most bytes of replies that they have ever shown.
-pub(crate) fn judge_books(node: usize, books: &Books) -> Option<String> {
-    let what = judge(node, booked(books).max(books.most_held(Holder::Replies)))?;
-    Some(format!("{what}; {:?}", HOLDERS.map(|holder| (holder, books.held(holder)))))
+/// What is wrong with these accounts, or with the most bytes of replies that they have ever shown.
+pub(crate) fn judge_accounts(node: usize, accounts: &Accounts) -> Option<String> {
+    let what = judge(node, accounted(accounts).max(accounts.max_held(Holder::Replies)))?;
+    Some(format!("{what}; {:?}", HOLDERS.map(|holder| (holder, accounts.held(holder)))))
 }
 
 /// What is wrong if the clients of an engine hold these bytes.
@@ -74,9 +74,9 @@ pub(crate) fn judge(node: usize, bytes: usize) -> Option<String> {
 /// What an engine without clients still holds, besides the replies that it keeps for other nodes.
 pub(crate) fn leak(node: usize, engine: &Engine) -> Option<String> {
     let views = engine.partitions().filter_map(|partition| engine.view(partition));
-    let kept: usize = views.map(|view| view.answer_bytes()).sum();
-    let bytes = booked(engine.books()).saturating_sub(kept);
-    let held = HOLDERS.map(|holder| (holder, engine.books().held(holder)));
+    let kept: usize = views.map(|view| view.reply_bytes()).sum();
+    let bytes = accounted(engine.accounts()).saturating_sub(kept);
+    let held = HOLDERS.map(|holder| (holder, engine.accounts().held(holder)));
     let node = node + 1;
     (bytes > 0)
         .then(|| format!("`n{node}` holds `{bytes}` bytes for clients that have left; {held:?}"))

@@ -1,4 +1,4 @@
-//! **`ElectionSafety`**: a partition has at most one leader in a term, in one life of its process.
+//! **`ElectionSafety`**: a partition has at most one leader in a term, in one boot of its process.
 //!
 //! Ongaro's thesis, section 3.4 and figure 3.2. A replica votes once in a term. A leader needs a
 //! majority, so two leaders of one term would share a voter. Winning a term again after a restart
@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::{Life, NodeId, PartitionId, Term};
+use driftless_core::{Boot, NodeId, PartitionId, Term};
 
 use crate::check::cluster_view::Violations;
 
@@ -23,7 +23,7 @@ pub(crate) const NAME: &str = "ElectionSafety";
 /// The leader of each term.
 #[derive(Debug, Default)]
 pub(crate) struct ElectionSafety {
-    leaders: BTreeMap<(PartitionId, Term), (NodeId, Life)>,
+    leaders: BTreeMap<(PartitionId, Term), (NodeId, Boot)>,
 }
 
 impl ElectionSafety {
@@ -38,15 +38,15 @@ impl ElectionSafety {
         partition: PartitionId,
         term: Term,
         node: NodeId,
-        life: Life,
+        boot: Boot,
         found: &mut Violations,
     ) {
-        let known = *self.leaders.entry((partition, term)).or_insert((node, life));
-        if known != (node, life) {
+        let known = *self.leaders.entry((partition, term)).or_insert((node, boot));
+        if known != (node, boot) {
             found.report(NAME, || {
                 format!(
                     "partition {}, term {}: node {} (life {}) leads, and so does or did node {} (life {})",
-                    partition.0, term.0, node.0, life.0, known.0.0, known.1.0
+                    partition.0, term.0, node.0, boot.0, known.0.0, known.1.0
                 )
             });
         }
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn winning_one_term_in_two_lives_is_not() {
+    fn winning_one_term_in_two_boots_is_not() {
         let mut fixture = Fixture::new(3);
         fixture.leads(1, 4);
         fixture.crash(1);

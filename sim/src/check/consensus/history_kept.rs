@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use driftless_core::{Engine, Event, Index, Key, Keyspace, PartitionId, ReplicaView, Role};
 
-use crate::queue::{SECOND, Time};
+use crate::hardware::queue::{SECOND, Time};
 
 /// The name in violations.
 pub(crate) const NAME: &str = "HistoryKept";

@@ -16,7 +16,7 @@ use driftless_core::{Instant, NodeId, PartitionId, ReplicaView, Role};
 
 use crate::check::Checkers;
 use crate::check::cluster_view::{Partition, Violations};
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "LeaseIsAlone";

@@ -17,7 +17,7 @@ use driftless_core::{Index, NodeId, Role, Term};
 
 use crate::check::cluster_view::{Change, Partition, Replica, Violations};
 use crate::check::observe::{Moment, NodeSet, Voters};
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "RepairIsNew";

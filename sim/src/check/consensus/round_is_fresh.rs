@@ -90,7 +90,7 @@ impl RoundIsFresh {
 
     fn judge(&self, leader: NodeId, state: &ReplicaState, read: Read, found: &mut Violations) {
         let id = state.partition;
-        let replicas = self.0.range((id, NodeId(0))..=(id, NodeId::MOST));
+        let replicas = self.0.range((id, NodeId(0))..=(id, NodeId::MAX));
         let fresh = replicas.filter(|(_, it)| it.has_spoken(state.term, read.arrived));
         let fresh: NodeSet = fresh.map(|((_, node), _)| *node).chain([leader]).collect();
         if !state.voters.is_quorum(fresh) {

@@ -13,7 +13,7 @@
 
 use crate::check::cluster_view::{Change, Partition, Violations};
 use crate::check::hash;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// Name of the first checker in violations.
 pub(crate) const NAME: &str = "StateEqual";

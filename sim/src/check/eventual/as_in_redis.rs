@@ -14,7 +14,7 @@ use super::partition::Partition;
 use super::shown::{Described, Shown};
 use crate::check::as_modelled::Request;
 use crate::check::cluster_view::Violations;
-use crate::check::model::database::{self, Answer, Clock, Database, Field, Item, Keys, Value};
+use crate::check::model::database::{self, Clock, Database, Expected, Field, Item, Keys, Value};
 
 /// The name in violations.
 pub(crate) const NAME: &str = "AsInRedis";
@@ -43,14 +43,14 @@ pub(super) fn check_command(
     now: WallTime,
     (before, after): (Option<&Shown>, Option<&Shown>),
     found: &mut Violations,
-) -> Option<Answer> {
+) -> Option<Expected> {
     let request = request_of(line)?;
     let [name] = request.keys().try_into().ok()?;
     // The caller has looked up the first argument.
     let place = (name == request.args()[0]).then_some((0, name))?;
     let mut database = Database::default();
     database.put(place.clone(), before.map(item_of));
-    let answer = run(&request, &mut database, now)?;
+    let reply = run(&request, &mut database, now)?;
     if database.get(&place) != after.map(item_of).as_ref() {
         let wanted = database.get(&place).map_or("nothing".into(), ToString::to_string);
         let before = Described(before);
@@ -59,7 +59,7 @@ pub(super) fn check_command(
             format!("`{request}` turns `{before}` into `{after}` instead of `{wanted}`")
         });
     }
-    Some(answer)
+    Some(reply)
 }
 
 /// The command in a line, if the model knows it and all its keys. Those are in keyspace 0.
@@ -69,7 +69,7 @@ pub(super) fn request_of(line: &str) -> Option<Request> {
 }
 
 /// Carries out a command at the time of a wall clock. `None`: its effect is not specified.
-pub(super) fn run(request: &Request, database: &mut Database, now: WallTime) -> Option<Answer> {
+pub(super) fn run(request: &Request, database: &mut Database, now: WallTime) -> Option<Expected> {
     let mut keys = Keys {
         database,
         keyspace: 0,
@@ -79,8 +79,8 @@ pub(super) fn run(request: &Request, database: &mut Database, now: WallTime) -> 
         trims_by_size: false,
         is_unsure: false,
     };
-    let answer = keys.run(request.spec.name, request.args());
-    (!keys.is_unsure).then_some(answer)
+    let reply = keys.run(request.spec.name, request.args());
+    (!keys.is_unsure).then_some(reply)
 }
 
 /// A key as the model has it.
@@ -116,7 +116,7 @@ mod tests {
         });
         let found = &mut <_>::default();
         let right = check_command("INCR k", WallTime(9), (Some(&old), Some(&new)), found);
-        assert_eq!(right, Some(Answer::Integer(2)));
+        assert_eq!(right, Some(Expected::Integer(2)));
         assert_eq!(found.list(), []);
         check_command("INCR k", WallTime(9), (Some(&old), Some(&old)), found);
         assert_eq!(found.list()[0].checker, NAME);

@@ -17,14 +17,14 @@ pub(super) struct Clock {
     /// The latest time that it has ever shown.
     pub(super) latest: WallTime,
     /// The most by which it was ever ahead of virtual time.
-    most_ahead_ms: i64,
+    max_ahead_ms: i64,
 }
 
 impl Clock {
     pub(super) fn shows(&mut self, at: Moment, wall: WallTime) {
         self.now = wall;
         self.latest = self.latest.max(wall);
-        self.most_ahead_ms = self.most_ahead_ms.max(self.ahead_ms(at));
+        self.max_ahead_ms = self.max_ahead_ms.max(self.ahead_ms(at));
     }
 
     pub(super) fn has_gone_far_back(self) -> bool {
@@ -33,7 +33,7 @@ impl Clock {
 
     /// The most time that it may have lost by going back, standing still or running slow.
     pub(super) fn fallen_behind_ms(self, at: Moment) -> Option<u64> {
-        let behind = self.most_ahead_ms - self.ahead_ms(at);
+        let behind = self.max_ahead_ms - self.ahead_ms(at);
         (behind > ROUNDING_MS).then_some((behind + ROUNDING_MS) as u64)
     }
 

@@ -11,7 +11,7 @@ use super::sums::Outcome;
 use super::{EventualCheckers, deadlines, last_write_wins, no_false_miss};
 use crate::check::Moment;
 use crate::check::history::Reply;
-use crate::check::model::database::Answer;
+use crate::check::model::database::Expected;
 
 /// The names of keys that are set, and never deleted, begin with this.
 pub(crate) const KEPT: &str = "kept";
@@ -31,7 +31,7 @@ pub struct Sender {
     pub level: Ack,
 }
 
-/// Names a command until its answer.
+/// Names a command until its reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommandId(pub(super) usize);
 
@@ -41,7 +41,7 @@ pub(super) struct Command {
     pub(super) sent: Moment,
     pub(super) line: String,
     /// The reply of the model, if the checkers have seen it run.
-    pub(super) right: Option<Answer>,
+    pub(super) right: Option<Expected>,
     /// Its number, if it increments a counter of [`super::sums`].
     increment: Option<usize>,
 }
@@ -53,7 +53,7 @@ pub(super) struct Commands {
     /// By client: the answered writes of its connection, each with the highest reply to WAIT since.
     written: BTreeMap<u32, Vec<(Set, i64)>>,
     /// The keys and values of the answered writes that are [`UNIQUE`], and when each was answered.
-    pub(super) answered: BTreeMap<(Place, Vec<u8>), Moment>,
+    pub(super) replied: BTreeMap<(Place, Vec<u8>), Moment>,
     /// The answered writes of keys that begin with [`OPEN`].
     pub(super) open: Vec<Set>,
 }
@@ -66,7 +66,7 @@ impl EventualCheckers {
             line.split(' ').collect::<Vec<_>>()[..]
         {
             let edited = Place { keyspace: sender.keyspace, name: Some(name.into()) };
-            self.commands.answered.retain(|(place, _), _| *place != edited);
+            self.commands.replied.retain(|(place, _), _| *place != edited);
         }
         self.commands.all.push(Command { sender, sent: at, line, right: None, increment: None });
         CommandId(self.commands.all.len() - 1)
@@ -90,8 +90,8 @@ impl EventualCheckers {
         self.commands.written.remove(&client);
     }
 
-    /// An answer leaves a node. Call this after [`EventualCheckers::after_turn`] of that turn.
-    pub(crate) fn answered(&mut self, at: Moment, id: CommandId, reply: &Reply) {
+    /// A reply leaves a node. Call this after [`EventualCheckers::after_turn`] of that turn.
+    pub(crate) fn concluded(&mut self, at: Moment, id: CommandId, reply: &Reply) {
         self.found.at = at;
         let Command { sender, sent, increment, .. } = self.commands.all[id.0];
         let line = std::mem::take(&mut self.commands.all[id.0].line);
@@ -101,7 +101,7 @@ impl EventualCheckers {
             _ => Outcome::Done,
         };
         if let Some(number) = increment {
-            return self.sums.answered(number, outcome);
+            return self.sums.replied(number, outcome);
         }
         let place =
             |name: &str| Place::of_key(Key { keyspace: sender.keyspace, name: name.as_bytes() });
@@ -148,14 +148,14 @@ impl EventualCheckers {
                 let claim = Claim::Level(sender.level);
                 copies::check(&self.partitions[&id], &set, claim, &mut self.found);
             }
-            self.commands.answered.insert((set.place.clone(), set.value.clone()), self.found.at);
+            self.commands.replied.insert((set.place.clone(), set.value.clone()), self.found.at);
             self.commands.written.entry(sender.client).or_default().push((set, 0));
         }
     }
 
     fn replaced(&mut self, place: &Place, sent: Moment) {
         for id in self.partitions_of(place) {
-            last_write_wins::answered(&self.partitions[&id], place, sent, &mut self.found);
+            last_write_wins::replied(&self.partitions[&id], place, sent, &mut self.found);
         }
     }
 

@@ -10,9 +10,9 @@ use super::replica::Replica;
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 use crate::check::wait_is_true::NAME;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
-/// What an answer says about the disks that have a write.
+/// What a reply says about the disks that have a write.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Claim {
     /// The write is answered at this level.
@@ -94,19 +94,19 @@ mod tests {
             fixture.merge(node, 1);
             fixture.sync(node);
         }
-        fixture.answers(command, &Reply::Ok);
+        fixture.replies(command, &Reply::Ok);
         let command = fixture.sends("WAIT 2 10");
-        fixture.answers(command, &Reply::Integer(count.into()));
+        fixture.replies(command, &Reply::Integer(count.into()));
         fixture.count(NAME) == 0
     }
 
     #[test]
     fn levels_and_wait_count_only_disks_that_have_the_write() {
-        for (least, level, count) in
+        for (min, level, count) in
             [(1, Ack::Local, 0), (2, Ack::Majority, 0), (3, Ack::All, 0), (3, Ack::Local, 2)]
         {
-            assert!(is_true(least, level, count), "{level:?} {count}");
-            assert!(!is_true(least - 1, level, count), "{level:?} {count}");
+            assert!(is_true(min, level, count), "{level:?} {count}");
+            assert!(!is_true(min - 1, level, count), "{level:?} {count}");
         }
     }
 }

@@ -6,7 +6,7 @@
 //! Finds: `PermanentEventualKeyEvicted`.
 
 use driftless_core::dots::Dot;
-use driftless_core::room::{Occupancy, Policy};
+use driftless_core::headroom::{Occupancy, Policy};
 use driftless_core::{NodeId, WallTime};
 
 use super::ledger::{Place, Written};
@@ -14,17 +14,17 @@ use super::partition::Partition;
 use super::shown::Shown;
 use crate::check::cluster_view::Violations;
 use crate::check::evicts_by_policy::NAME;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// A replica has evicted a key by this tombstone, in the turn that has made its last state.
 pub(super) fn check(
     partition: &mut Partition,
-    (node, room): (NodeId, Option<Occupancy>),
+    (node, headroom): (NodeId, Option<Occupancy>),
     dot: Dot,
     found: &mut Violations,
 ) {
     let tombstone = partition.ledger.get(dot).expect("its batch is in the ledger");
-    let policy = room.map_or(Policy::NoEviction, |room| room.policy);
+    let policy = headroom.map_or(Policy::NoEviction, |headroom| headroom.policy);
     if policy == Policy::NoEviction
         || policy.is_volatile() && was_permanent(partition, node, tombstone)
     {

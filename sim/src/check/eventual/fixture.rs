@@ -176,8 +176,8 @@ impl Fixture {
         self.checkers.sent(self.at(), sender, line.into())
     }
 
-    pub(super) fn answers(&mut self, command: CommandId, reply: &Reply) {
-        self.checkers.answered(self.at(), command, reply);
+    pub(super) fn replies(&mut self, command: CommandId, reply: &Reply) {
+        self.checkers.concluded(self.at(), command, reply);
     }
 
     /// The run ends, and all nodes are the target.

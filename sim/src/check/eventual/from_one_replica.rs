@@ -21,9 +21,9 @@ use super::shown::{Described, Shown};
 use super::{CommandId, EventualCheckers, as_in_redis};
 use crate::check::Moment;
 use crate::check::as_modelled::Way;
-use crate::check::model::database::{Answer, Database, Item, Value};
-use crate::excuse::Excuse;
-use crate::rare::Rare;
+use crate::check::model::database::{Database, Expected, Item, Value};
+use crate::coverage::excuse::Excuse;
+use crate::coverage::rare::Rare;
 
 /// The name in violations.
 const NAME: &str = "FromOneReplica";
@@ -52,7 +52,7 @@ impl EventualBackup {
 
 impl EventualCheckers {
     /// Compares the reply to a command with the model. Call this before
-    /// [`EventualCheckers::answered`].
+    /// [`EventualCheckers::replied`].
     pub(crate) fn replied(&mut self, at: Moment, id: CommandId, reply: &[u8]) {
         self.found.at = at;
         let Command { sender, sent, ref line, ref right, .. } = self.commands.all[id.0];
@@ -60,7 +60,7 @@ impl EventualCheckers {
         let is_judged = self.keyspaces.has(keyspace) && is_of_keys(reply);
         let request = as_in_redis::request_of(line).filter(|_| is_judged);
         let (Some(request), Ok(Some((got, _)))) = (request, decode(reply)) else { return };
-        let fits = |answer: &Answer| Way::Direct(Proto::Resp2).fits(answer, &got);
+        let fits = |response: &Expected| Way::Direct(Proto::Resp2).fits(response, &got);
         if let Some(right) = right {
             if !fits(right) {
                 self.found.report(as_in_redis::NAME, || format!("a write should get `{right}`"));
@@ -98,11 +98,11 @@ impl EventualCheckers {
         let mut wanted = String::new();
         let is_explained = choices.iter().any(|(before, now)| {
             let mut after = before.clone();
-            let answer =
-                as_in_redis::run(&request, &mut after, WallTime(*now)).unwrap_or(Answer::Any);
+            let response =
+                as_in_redis::run(&request, &mut after, WallTime(*now)).unwrap_or(Expected::Any);
             let lacks_effect = after != *before && !is_in_flux;
-            wanted = format!("`{answer}`{}", if lacks_effect { " and a change" } else { "" });
-            fits(&answer) && !lacks_effect
+            wanted = format!("`{response}`{}", if lacks_effect { " and a change" } else { "" });
+            fits(&response) && !lacks_effect
         });
         if !is_explained && !Excuse::KeyInFlux.count_if(is_in_flux) {
             self.found.report(NAME, || format!("no replica explains a reply, such as {wanted}"));

@@ -10,7 +10,7 @@ use driftless_core::NodeId;
 use super::partition::Partition;
 use super::replica::RowState;
 use crate::check::cluster_view::Violations;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "HandedOver";

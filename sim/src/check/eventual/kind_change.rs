@@ -36,7 +36,7 @@ mod tests {
             if !is_hidden {
                 fixture.set(1, "open1", "#1");
             }
-            fixture.answers(command, &Reply::Ok);
+            fixture.replies(command, &Reply::Ok);
             fixture.end();
             if is_hidden { fixture.violates(NAME) } else { fixture.clean() }
         }

@@ -15,13 +15,13 @@ use super::partition::Partition;
 use super::replica::State;
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "LastWriteWins";
 
 /// A command that replaces a key or keyspace was sent at some moment, and is answered now.
-pub(super) fn answered(partition: &Partition, place: &Place, sent: Moment, found: &mut Violations) {
+pub(super) fn replied(partition: &Partition, place: &Place, sent: Moment, found: &mut Violations) {
     let writes = partition.writes.iter().rev().take_while(|(at, _)| *at >= sent);
     let earliest = writes.map(|(_, clock)| Stamp::at(*clock)).min();
     let is_its_own =
@@ -151,10 +151,10 @@ mod tests {
         let mut fixture = Fixture::new(1);
         let command = fixture.sends("DEL k");
         fixture.delete(1, "k");
-        fixture.answers(command, &Reply::Integer(0));
+        fixture.replies(command, &Reply::Integer(0));
         fixture.clean();
         let command = fixture.sends("DEL k");
-        fixture.answers(command, &Reply::Integer(0));
+        fixture.replies(command, &Reply::Integer(0));
         fixture.violates(NAME);
     }
 }

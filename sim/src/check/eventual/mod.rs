@@ -49,7 +49,7 @@ use driftless_core::{Engine, Event, Key, NodeId, Outputs, PartitionId, WallTime}
 use super::cluster_view::Violations;
 use super::wall_clocks::Clocks;
 use super::{Moment, Violation};
-use crate::network::MOST_NODES;
+use crate::hardware::network::MAX_NODES;
 use clock::Clock;
 use commands::Commands;
 use ledger::Place;
@@ -73,7 +73,7 @@ pub(crate) struct EventualCheckers {
     keyspaces: KeyspaceSet,
     partitioning: Option<Partitioning>,
     partitions: BTreeMap<PartitionId, Partition>,
-    clocks: [Clock; MOST_NODES],
+    clocks: [Clock; MAX_NODES],
     /// What those clocks have shown over time.
     walls: Clocks,
     commands: Commands,
@@ -110,7 +110,7 @@ impl EventualCheckers {
         let mut added = Vec::new();
         let mut evicted = Vec::new();
         let mut removed = Vec::new();
-        let limit = engine.room().filter(|room| room.memory < u64::MAX);
+        let limit = engine.headroom().filter(|headroom| headroom.memory < u64::MAX);
         for (id, batch) in &out.batches {
             let batch = BatchView::decode(batch).expect("a replica encodes its batches correctly");
             removed.extend_from_slice(&batch.removed);
@@ -262,7 +262,7 @@ impl EventualCheckers {
         let partition = self.partitions.get_mut(&id).expect("a ring has had it");
         let clock = self.clocks[node.0 as usize - 1];
         let behind_ms = clock.fallen_behind_ms(self.found.at);
-        no_late_write::check(&self.commands.answered, (node, behind_ms), &batch, &mut self.found);
+        no_late_write::check(&self.commands.replied, (node, behind_ms), &batch, &mut self.found);
         partition.wrote((node, clock), batch, &mut self.found);
     }
 

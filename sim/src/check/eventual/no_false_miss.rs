@@ -51,7 +51,7 @@ mod tests {
             fixture.model(2).filled = filled;
             fixture.show(2);
             let command = fixture.sends("GET kept0");
-            fixture.answers(command, &Reply::Nil);
+            fixture.replies(command, &Reply::Nil);
             if filled { fixture.clean() } else { fixture.violates(NAME) }
         }
     }

@@ -13,7 +13,7 @@ use super::ledger::Kept;
 use super::partition::Partition;
 use super::replica::State;
 use crate::check::cluster_view::Violations;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "NoResurrection";

@@ -15,7 +15,7 @@ use super::sweeps::{Sweep, Sweeps};
 use super::{as_in_redis, no_resurrection, nothing_lost, one_type, stays_expired};
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
-use crate::network::MOST_NODES;
+use crate::hardware::network::MAX_NODES;
 
 /// The checkers' view of an eventual partition.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) struct Partition {
 
 impl Partition {
     pub(super) fn new(id: PartitionId) -> Self {
-        let replicas = (1..=MOST_NODES as u32).map(NodeId).map(Replica::new).collect();
+        let replicas = (1..=MAX_NODES as u32).map(NodeId).map(Replica::new).collect();
         let ledger = Ledger::default();
         let writes = Vec::new();
         Self {

@@ -8,7 +8,7 @@ use driftless_core::{Epoch, Index, NodeId};
 use super::entries::Entries;
 use crate::check::Moment;
 use crate::check::observe::NodeSet;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The row of a partition, as the ring of one node has it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use super::ledger::{Kept, Place, Written};
 use super::partition::Partition;
 use super::shown::{Shown, integer};
 use crate::check::cluster_view::Violations;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// The name in violations.
 pub(crate) const NAME: &str = "Sums";
@@ -45,7 +45,7 @@ impl Sums {
         (number, command(number / DIGITS, number % DIGITS))
     }
 
-    pub(super) fn answered(&mut self, number: usize, outcome: Outcome) {
+    pub(super) fn replied(&mut self, number: usize, outcome: Outcome) {
         self.increments[number] = outcome;
     }
 
@@ -120,7 +120,7 @@ mod tests {
         let mut found = Violations::default();
         for outcome in [Outcome::Done, Outcome::Unknown, Outcome::Refused] {
             let (number, _) = sums.next();
-            sums.answered(number, outcome);
+            sums.replied(number, outcome);
         }
         let mut shown = Shown::new(Type::String);
         shown.elements.insert(Vec::new(), Element::lasting(value.to_string().into_bytes()));

@@ -8,7 +8,7 @@ use driftless_core::dots::Dot;
 use super::partition::Partition;
 use super::replica::RowState;
 use crate::check::Moment;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 
 /// A turn in which a replica has swept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,11 +10,11 @@ use super::past::{BatchId, Entry, Step};
 pub(super) struct Share {
     pub(super) locked: usize,
     finished: usize,
-    /// Whether its piece has any writes, or is still unknown.
+    /// Whether its write set has any writes, or is still unknown.
     pub(super) writes: bool,
-    /// Whether the piece has certainly changed a key.
+    /// Whether the write set has certainly changed a key.
     changes_keys: bool,
-    /// Whether the piece has a flush.
+    /// Whether the write set has a flush.
     pub(super) flushes: bool,
 }
 

@@ -18,8 +18,8 @@ use driftless_core::store::Store;
 use driftless_core::{Index, Keyspace, PartitionId, Term};
 
 use super::{Checkers, Moment};
-use crate::excuse::Excuse;
-use crate::rare::Rare;
+use crate::coverage::excuse::Excuse;
+use crate::coverage::rare::Rare;
 use batches::shares;
 pub(super) use past::Past;
 use past::{Entry, Step};
@@ -56,7 +56,7 @@ pub(crate) struct Part {
     pub(crate) id: PartitionId,
     pub(crate) last: (Term, Index),
     pub(crate) verdict: Verdict,
-    /// False if it warns that a piece of a transaction may be missing.
+    /// False if it warns that a write set of a transaction may be missing.
     pub(crate) is_whole: bool,
     /// See [`digest_of_keys`]. `None` if it calls its keys unsound.
     pub(crate) digest: Option<u128>,
@@ -190,9 +190,9 @@ impl Judge<'_> {
         }
         let shares = shares(self.past.log(part.id), &self.steps[&part.id]);
         let may_write = |writes| writes || self.has_void_decisions();
-        let has_piece = shares.values().any(|it| it.is_open_in(part) && may_write(it.writes));
+        let has_write_set = shares.values().any(|it| it.is_open_in(part) && may_write(it.writes));
         let what = || format!("an export has other keys than the replicas had; {part}");
-        Rare::ExportAppliedPiece.count_if(has_piece).then_some(()).ok_or_else(what)
+        Rare::ExportAppliedWriteSet.count_if(has_write_set).then_some(()).ok_or_else(what)
     }
 
     /// The keys after the last entry of an export. Entries without operations change none.

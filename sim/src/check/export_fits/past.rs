@@ -10,8 +10,8 @@ use driftless_core::{Index, PartitionId, ReplicaView, Term, WallTime};
 use super::digest_of_keys;
 use crate::check::as_modelled::is_flush;
 use crate::check::{Moment, batch};
-use crate::clock::EPOCH_MS;
-use crate::queue::MS;
+use crate::hardware::clock::EPOCH_MS;
+use crate::hardware::queue::MS;
 
 /// The name of a batch of transactions across partitions.
 pub(super) type BatchId = (u64, u64);
@@ -31,9 +31,9 @@ pub(super) struct Entry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Lock(BatchId),
-    /// With whether its piece has any writes.
+    /// With whether its write set has any writes.
     Finish(BatchId, bool),
-    /// Partition 0 keeps a piece, so the batch is decided.
+    /// Partition 0 keeps a write set, so the batch is decided.
     Keep(BatchId),
     Flush,
     Other,

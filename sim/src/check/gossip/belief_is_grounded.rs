@@ -141,15 +141,9 @@ impl Ground {
         let heard_live = |node: &NodeId| step.heard_of(*node).any(|it| it.belief.is_live());
         // A node that has left still follows suspicions, but is no live member itself.
         let own = usize::from(is_live(step.after, &step.turn.node));
-        let least = own + step.steadily_live().count();
-        let most = known().filter(|it| is_live(step.before, *it) || heard_live(it)).count();
-        Self {
-            belief,
-            since: step.awake,
-            live: least..=most.max(least),
-            accusers,
-            earlier_accusers: 0,
-        }
+        let min = own + step.steadily_live().count();
+        let max = known().filter(|it| is_live(step.before, *it) || heard_live(it)).count();
+        Self { belief, since: step.awake, live: min..=max.max(min), accusers, earlier_accusers: 0 }
     }
 
     fn check_timeout(&self, node: NodeId, step: &Step<'_>) -> Result<(), String> {

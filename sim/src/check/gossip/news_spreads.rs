@@ -38,7 +38,7 @@ impl News {
     fn check_gossip(&mut self, step: &Step<'_>) -> Result<(), String> {
         self.0.retain(|node, _| step.after.contains_key(node));
         let bits = step.after.len().bit_width();
-        let most = step.turn.timing.retransmit_factor * bits;
+        let max = step.turn.timing.retransmit_factor * bits;
         for (&node, entry) in step.after {
             // Another accuser is news too.
             if step.before.get(&node) != Some(entry) || entry.belief.liveness == Liveness::Suspect {
@@ -56,7 +56,7 @@ impl News {
                 let is_told = datagram.tells_of(node);
                 require!(is_told || *count > 0, "keeps the news about node {} to itself", node.0);
                 *count += u32::from(is_told && (probe.target != node || *count == 0));
-                require!(*count <= most + 1, "repeats the news about node {} too often", node.0);
+                require!(*count <= max + 1, "repeats the news about node {} too often", node.0);
             }
         }
         Ok(())
@@ -96,11 +96,11 @@ fn names_accusers(step: &Step<'_>, update: &Update, grounds: &Grounds) -> Result
         return Ok(());
     }
     require!(!named.is_empty(), "names no accuser of node {}", node.0);
-    let Some((known, least)) = grounds.accusers_of(node, update.belief, step.turn.timing) else {
+    let Some((known, min)) = grounds.accusers_of(node, update.belief, step.turn.timing) else {
         return Ok(());
     };
     require!(named.iter().all(|it| known.contains(it)), "makes up an accuser of node {}", node.0);
-    require!(named.len() >= least, "leaves out an accuser of node {}", node.0);
+    require!(named.len() >= min, "leaves out an accuser of node {}", node.0);
     Ok(())
 }
 

@@ -38,7 +38,7 @@ pub(super) struct Probes {
     favours: Vec<Favour>,
 }
 
-/// A ping of this node that has no answer yet.
+/// A ping of this node that has no reply yet.
 #[derive(Clone, Copy, Debug)]
 struct Own {
     probe: Probe,
@@ -75,7 +75,7 @@ impl Probes {
         self.take_requests(step, &mut pings.by_ref().map(|it| it.1))?;
         self.check_favours(step)?;
         if step.is_member() {
-            answers_pings(step)?;
+            replies_to_pings(step)?;
             self.check_health(step)?;
             self.follow_probe(step)?;
         } else {
@@ -270,14 +270,14 @@ impl Probes {
     }
 }
 
-fn answers_pings(step: &Step<'_>) -> Result<(), String> {
+fn replies_to_pings(step: &Step<'_>) -> Result<(), String> {
     for datagram in step.received() {
         let (Message::Ping(probe) | Message::PingReq { probe, .. }) = datagram.message else {
             continue;
         };
-        let is_answered = step.sent_to(datagram.peer).any(|it| it.message == Message::Ack(probe));
+        let has_reply = step.sent_to(datagram.peer).any(|it| it.message == Message::Ack(probe));
         let is_meant = probe.target == step.turn.node;
-        require!(is_answered || !is_meant, "ignores a ping of node {}", datagram.sender.0);
+        require!(has_reply || !is_meant, "ignores a ping of node {}", datagram.sender.0);
     }
     Ok(())
 }

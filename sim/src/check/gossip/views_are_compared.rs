@@ -37,8 +37,8 @@ impl Comparisons {
             return Ok(());
         }
         match &datagram.message {
-            Message::Digest(digest) => answers_digest(step, datagram, &digests.0[digest]),
-            Message::Summary { is_whole: true, lines } => answers_summary(step, datagram, lines),
+            Message::Digest(digest) => replies_digest(step, datagram, &digests.0[digest]),
+            Message::Summary { is_whole: true, lines } => replies_summary(step, datagram, lines),
             Message::Request(nodes) => sends_updates(step, datagram, nodes.iter().copied()),
             _ => Ok(()),
         }
@@ -83,7 +83,7 @@ fn has_only_listened(step: &Step<'_>) -> bool {
         && step.before.keys().all(|node| step.after.contains_key(node))
 }
 
-fn answers_digest(step: &Step<'_>, digest: &Datagram, theirs: &View) -> Result<(), String> {
+fn replies_digest(step: &Step<'_>, digest: &Datagram, theirs: &View) -> Result<(), String> {
     let is_summary = |it: &&Datagram| matches!(it.message, Message::Summary { .. });
     let sent: Vec<_> = step.sent_to(digest.peer).filter(is_summary).map(|it| &it.message).collect();
     if theirs == step.after {
@@ -96,7 +96,7 @@ fn answers_digest(step: &Step<'_>, digest: &Datagram, theirs: &View) -> Result<(
     Ok(())
 }
 
-fn answers_summary(
+fn replies_summary(
     step: &Step<'_>,
     summary: &Datagram,
     lines: &[(NodeId, Belief)],

@@ -10,9 +10,9 @@ use crate::check::model::database::Place;
 #[derive(Clone, Copy, Debug)]
 pub struct Forwarded {
     node: u32,
-    life: u64,
+    boot: u64,
     number: u64,
-    /// The sender waits for no answers up to this number.
+    /// The sender waits for no replies up to this number.
     settled: u64,
 }
 
@@ -40,11 +40,11 @@ pub(crate) fn each(
         let mut forwarded = None;
         if reader.u8()? != 0 {
             let node = reader.u32()?;
-            let life = reader.u64()?;
+            let boot = reader.u64()?;
             let number = reader.u64()?;
             let settled = reader.u64()?;
             let _protocol = reader.u8()?;
-            forwarded = Some(Forwarded { node, life, number, settled });
+            forwarded = Some(Forwarded { node, boot, number, settled });
         }
         let operation = match reader.bytes()? {
             // A quota has megabytes, so it refuses no write that the model follows.
@@ -70,7 +70,7 @@ pub(crate) fn evicted(operation: &[u8]) -> Option<Vec<(Place, u64)>> {
     Some(keys)
 }
 
-/// For each node, the life and number of its last forwarded write that took effect.
+/// For each node, the boot and number of its last forwarded write that took effect.
 #[derive(Clone, Debug, Default)]
 pub struct Streams(BTreeMap<u32, (u64, u64)>);
 
@@ -78,12 +78,12 @@ impl Streams {
     /// Whether the next operation of the log takes effect. Each forwarded write does so once, in
     /// the order of sending.
     pub fn take(&mut self, forwarded: Option<Forwarded>) -> bool {
-        let Some(Forwarded { node, life, number, settled }) = forwarded else { return true };
+        let Some(Forwarded { node, boot, number, settled }) = forwarded else { return true };
         let last = self.0.entry(node).or_default();
-        if life > last.0 {
-            *last = (life, 0);
+        if boot > last.0 {
+            *last = (boot, 0);
         }
-        let next = life == last.0 && number > last.1 && number <= last.1.max(settled) + 1;
+        let next = boot == last.0 && number > last.1 && number <= last.1.max(settled) + 1;
         if next {
             last.1 = number;
         }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::database::{Answer, Bytes, Database, Place, Value};
+use super::database::{Bytes, Database, Expected, Place, Value};
 
 const UNITS: [&str; 4] = ["EX", "PX", "EXAT", "PXAT"];
 
@@ -26,7 +26,7 @@ pub(crate) struct Write<'a> {
     pub(crate) name: &'static str,
     pub(crate) keyspace: u8,
     pub(crate) args: &'a [Bytes],
-    pub(crate) answer: &'a Answer,
+    pub(crate) reply: &'a Expected,
     pub(crate) before: &'a Database,
     pub(crate) after: &'a Database,
 }
@@ -63,7 +63,7 @@ impl<'a> Write<'a> {
     /// Its events, in order.
     pub(crate) fn notifications(self) -> Vec<Notification> {
         let mut events = Events { write: self, list: Vec::new(), exists: BTreeMap::new() };
-        if let Some(key) = self.args.first().filter(|_| !is_error(self.answer)) {
+        if let Some(key) = self.args.first().filter(|_| !is_error(self.reply)) {
             events.of_strings(key);
             events.of_keys(key);
             events.of_collections(key);
@@ -108,11 +108,11 @@ impl<'a> Write<'a> {
 
     /// Whether its reply is neither null nor 0.
     fn succeeds(self) -> bool {
-        !matches!(self.answer, Answer::Null | Answer::Integer(0))
+        !matches!(self.reply, Expected::Null | Expected::Integer(0))
     }
 
-    fn replies_with(self, is_wanted: impl Fn(&Answer) -> bool) -> bool {
-        matches!(self.answer, Answer::Rows(rows, ..) if rows.iter().flatten().any(is_wanted))
+    fn replies_with(self, is_wanted: impl Fn(&Expected) -> bool) -> bool {
+        matches!(self.reply, Expected::Rows(rows, ..) if rows.iter().flatten().any(is_wanted))
     }
 
     /// Whether the conditions of a SET hold. It may store the same value, or one that has expired.
@@ -188,7 +188,7 @@ impl Events<'_> {
     }
 
     fn of_collections(&mut self, key: &[u8]) {
-        let write @ Write { name, args, answer, .. } = self.write;
+        let write @ Write { name, args, reply, .. } = self.write;
         let is_option = |word: &&Bytes| word.iter().all(u8::is_ascii_uppercase);
         match name {
             "lpush" | "lpushx" | "rpush" | "rpushx" if write.succeeds() => {
@@ -229,7 +229,7 @@ impl Events<'_> {
                 self.edit(key, &["zadd"]);
                 self.last_is_optional(!write.changes(key));
             }
-            "sort" | "georadius" | "georadiusbymember" if matches!(answer, Answer::Integer(_)) => {
+            "sort" | "georadius" | "georadiusbymember" if matches!(reply, Expected::Integer(_)) => {
                 let rest = write.after_option(&["STORE", "STOREDIST"]).unwrap_or_default();
                 let target = rest.first().unwrap_or(&args[args.len() - 1]);
                 self.store(target, if name == "sort" { "sortstore" } else { "georadiusstore" });
@@ -253,11 +253,13 @@ impl Events<'_> {
             "hincrby" | "hincrbyfloat" => self.edit(key, &[name]),
             _ if !name.starts_with('h') => {}
             _ if write.growth(key) < 0 => self.edit(key, &["hdel"]),
-            "hgetex" if write.has(&UNITS) && write.replies_with(|it| *it != Answer::Null) => {
+            "hgetex" if write.has(&UNITS) && write.replies_with(|it| *it != Expected::Null) => {
                 self.edit(key, &["hexpire"]);
             }
             "hgetex" | "hpersist" => self.edit_changed("hpersist"),
-            _ if write.replies_with(|it| *it == Answer::Integer(1)) => self.edit(key, &["hexpire"]),
+            _ if write.replies_with(|it| *it == Expected::Integer(1)) => {
+                self.edit(key, &["hexpire"])
+            }
             _ => {}
         }
     }
@@ -360,10 +362,10 @@ fn is(word: &[u8], option: &str) -> bool {
     word.eq_ignore_ascii_case(option.as_bytes())
 }
 
-fn is_error(answer: &Answer) -> bool {
-    match answer {
-        Answer::OneOf(answers) => answers.iter().any(is_error),
-        _ => matches!(answer, Answer::Error(_)),
+fn is_error(reply: &Expected) -> bool {
+    match reply {
+        Expected::OneOf(replies) => replies.iter().any(is_error),
+        _ => matches!(reply, Expected::Error(_)),
     }
 }
 

@@ -70,7 +70,7 @@ impl User {
         if ["auth", "hello", "quit", "reset"].contains(&spec.name) {
             return None;
         }
-        self.0.iter().try_fold(Denial::Command, |most, it| Some(most.max(it.denial(spec, words)?)))
+        self.0.iter().try_fold(Denial::Command, |max, it| Some(max.max(it.denial(spec, words)?)))
     }
 
     /// Whether it may read all keys that the arguments of an FT.CREATE cover.

@@ -37,7 +37,7 @@ impl Step {
         (self.kind == Kind::Increment).then_some(self.number)
     }
 
-    /// Whether its answer fits this state, and it does not change it.
+    /// Whether its reply fits this state, and it does not change it.
     pub(crate) fn only_looks(&self, state: State) -> bool {
         match self.kind {
             Kind::Get | Kind::GetStale => self.expect == Expect::Is(state),
@@ -48,7 +48,7 @@ impl Step {
     }
 }
 
-/// The answer to explain.
+/// The reply to explain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expect {
     /// Unknown.
@@ -88,7 +88,7 @@ impl RegisterModel {
         Step { kind: operation.kind, argument, number: operation.number, expect }
     }
 
-    /// The state after an operation; `None` if its answer does not fit.
+    /// The state after an operation; `None` if its reply does not fit.
     pub(crate) fn apply(&mut self, state: State, step: &Step) -> Option<State> {
         let there = state != NOTHING;
         let (after, says) = match step.kind {

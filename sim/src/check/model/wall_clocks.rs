@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use driftless_core::{NodeId, WallTime};
 
 use crate::check::observe::Moment;
-use crate::network::MOST_NODES;
+use crate::hardware::network::MAX_NODES;
 
 /// A clock has changed only if its offset from virtual time moved by more than this.
 const TOLERANCE_MS: i64 = 2;
@@ -14,7 +14,7 @@ const TOLERANCE_MS: i64 = 2;
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     /// By node: each offset from virtual time, and since when it was valid. The oldest comes first.
-    ahead: [Vec<(Moment, i64)>; MOST_NODES],
+    ahead: [Vec<(Moment, i64)>; MAX_NODES],
 }
 
 impl Clocks {
@@ -31,9 +31,9 @@ impl Clocks {
     /// By how many milliseconds clocks have ever differed, from each other or from themselves.
     pub(crate) fn spread(&self) -> u64 {
         let offsets = || self.ahead.iter().flatten().map(|(_, ahead)| *ahead);
-        let least = offsets().min();
-        let most = offsets().max();
-        most.zip(least).map_or(0, |(most, least)| most.abs_diff(least))
+        let min = offsets().min();
+        let max = offsets().max();
+        max.zip(min).map_or(0, |(max, min)| max.abs_diff(min))
     }
 
     /// The latest time that the log can show at `to`, if it followed the wall clocks since `from`.

@@ -1,7 +1,7 @@
 //! Reads the frames that the checkers of the wire follow. It shares no code with the core.
 
 use driftless_core::bytes::{Malformed, Reader};
-use driftless_core::{Index, Life, NodeId, PartitionId, Term};
+use driftless_core::{Boot, Index, NodeId, PartitionId, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 const APPEND_ENTRIES: u8 = 4;
@@ -10,9 +10,9 @@ const APPEND_REFUSED: u8 = 6;
 const REQUEST_VOTE: u8 = 7;
 const REQUEST_VOTE_REPLY: u8 = 8;
 const TIMEOUT_NOW: u8 = 11;
-const ANSWER: u8 = 15;
+const FORWARD_REPLY: u8 = 15;
 const RELAY: u8 = 22;
-const PIECE: u8 = 23;
+const FRAGMENT: u8 = 23;
 const EVENTUAL: u8 = 32;
 const MEMO: u8 = 35;
 const DELIVERY: u8 = 55;
@@ -26,7 +26,7 @@ const SUMMARY: u8 = 4;
 pub(super) struct Frame {
     /// The other end.
     pub(super) peer: NodeId,
-    /// Its receiver drops a relayed frame if that names an earlier life.
+    /// Its receiver drops a relayed frame if that names an earlier boot.
     pub(super) is_relayed: bool,
     pub(super) partition: PartitionId,
     /// 0 for a message without a term.
@@ -45,12 +45,12 @@ pub(super) enum Body {
         last: Index,
     },
     /// The outcome of a forwarded command.
-    Answer,
+    ForwardReply,
     Summary {
         digest: u64,
     },
     /// A part of a long frame of any kind and partition.
-    Piece,
+    Fragment,
     /// A receipt for messages in channels, or the request for one. It has no partition either.
     Delivery,
 }
@@ -66,14 +66,14 @@ pub(super) struct Append {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ack {
-    pub(super) life: Life,
+    pub(super) boot: Boot,
     pub(super) matched: Index,
     pub(super) is_damaged: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Refusal {
-    pub(super) life: Life,
+    pub(super) boot: Boot,
     pub(super) refused: Index,
     /// The last entry that both logs may share.
     pub(super) hint: Index,
@@ -119,7 +119,8 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     let reader = &mut Reader::new(whole);
     let kind = reader.u8()?;
     let is_of_raft = matches!(kind, APPEND_ENTRIES..=REQUEST_VOTE_REPLY | TIMEOUT_NOW);
-    if !is_of_raft && !matches!(kind, ANSWER | RELAY | PIECE | EVENTUAL | MEMO | DELIVERY) {
+    if !is_of_raft && !matches!(kind, FORWARD_REPLY | RELAY | FRAGMENT | EVENTUAL | MEMO | DELIVERY)
+    {
         return Ok(None);
     }
     if xxh3_64(whole) as u32 != checksum {
@@ -130,10 +131,10 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
     let frame = |partition, term, body| Frame { peer, is_relayed, partition, term, body };
     Ok(match kind {
         RELAY => take_relayed(link.own, reader)?,
-        PIECE => Some(frame(PartitionId(0), Term(0), Body::Piece)),
+        FRAGMENT => Some(frame(PartitionId(0), Term(0), Body::Fragment)),
         DELIVERY => Some(frame(PartitionId(0), Term(0), Body::Delivery)),
         MEMO => (reader.u8()? == RECEIPT).then(|| frame(PartitionId(0), Term(0), Body::Delivery)),
-        ANSWER => Some(frame(PartitionId(reader.u32()?), Term(0), Body::Answer)),
+        FORWARD_REPLY => Some(frame(PartitionId(reader.u32()?), Term(0), Body::ForwardReply)),
         EVENTUAL => {
             let _version = reader.u8()?;
             let partition = PartitionId(reader.u32()?);
@@ -150,7 +151,7 @@ fn take(link: Link, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed>
 fn take_relayed(own: NodeId, reader: &mut Reader<'_>) -> Result<Option<Frame>, Malformed> {
     let from = NodeId(reader.u32()?);
     let to = NodeId(reader.u32()?);
-    let _life = reader.u64()?;
+    let _boot = reader.u64()?;
     if own != from && own != to {
         return Ok(None);
     }
@@ -188,14 +189,14 @@ fn take_raft(kind: u8, reader: &mut Reader<'_>) -> Result<Body, Malformed> {
             Body::Append(Append { previous, commit, round, asks_reply, has_entries })
         }
         APPEND_REPLY => {
-            let life = Life(reader.u64()?);
+            let boot = Boot(reader.u64()?);
             let matched = index(reader)?;
             let _commit = reader.u64()?;
             let _round = reader.u64()?;
-            Body::Ack(Ack { life, matched, is_damaged: flag(reader)? })
+            Body::Ack(Ack { boot, matched, is_damaged: flag(reader)? })
         }
         APPEND_REFUSED => Body::Refusal(Refusal {
-            life: Life(reader.u64()?),
+            boot: Boot(reader.u64()?),
             refused: index(reader)?,
             hint: index(reader)?,
             is_damaged: flag(reader)?,

@@ -26,9 +26,11 @@ pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
         Body::Ack(ack) => check_damage(step, ack.is_damaged),
         Body::Refusal(it) => check_damage(step, it.is_damaged).and(check_hint(step, frame, it)),
         Body::TimeoutNow { last } => check_order(step, frame, last),
-        Body::Append(_) | Body::Answer | Body::Summary { .. } | Body::Piece | Body::Delivery => {
-            Ok(())
-        }
+        Body::Append(_)
+        | Body::ForwardReply
+        | Body::Summary { .. }
+        | Body::Fragment
+        | Body::Delivery => Ok(()),
     })
 }
 

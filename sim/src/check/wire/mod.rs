@@ -191,7 +191,8 @@ impl Step<'_> {
     }
 
     fn is_own(&self, frame: &Frame) -> bool {
-        frame.partition == self.partition.id && !matches!(frame.body, Body::Piece | Body::Delivery)
+        frame.partition == self.partition.id
+            && !matches!(frame.body, Body::Fragment | Body::Delivery)
     }
 
     /// Whether the replica has surely got a frame that has arrived.

@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::{Index, Instant, Life, NodeId, Role, Span, Term};
+use driftless_core::{Boot, Index, Instant, NodeId, Role, Span, Term};
 
 use super::frames::{Append, Body, Frame};
 use super::{Details, Step, require};
@@ -55,7 +55,7 @@ struct Leadership {
 /// What has passed between a leader and a follower.
 #[derive(Debug, Default)]
 struct Follower {
-    life: Life,
+    boot: Boot,
     /// The lowest index that it has acknowledged or asked for.
     lowest: Option<Index>,
     round_sent: u64,
@@ -124,9 +124,9 @@ impl Leadership {
         }
         let mut damaged = BTreeMap::new();
         for frame in step.received().filter(|it| it.term == self.term) {
-            let (life, named, is_damaged) = match frame.body {
-                Body::Ack(it) => (it.life, Some(it.matched).filter(|it| it.0 > 0), it.is_damaged),
-                Body::Refusal(it) => (it.life, Some(it.hint), it.is_damaged),
+            let (boot, named, is_damaged) = match frame.body {
+                Body::Ack(it) => (it.boot, Some(it.matched).filter(|it| it.0 > 0), it.is_damaged),
+                Body::Refusal(it) => (it.boot, Some(it.hint), it.is_damaged),
                 // A candidate ignores the replies that precede its victory.
                 Body::Vote(_) if step.before().role != Role::Leader => {
                     damaged.clear();
@@ -137,8 +137,8 @@ impl Leadership {
             let follower = self.followers.entry(frame.peer).or_default();
             follower.lowest = follower.lowest.into_iter().chain(named).min();
             follower.needs_probe = false;
-            let is_heard = life >= follower.life && step.has_taken(frame);
-            follower.life = follower.life.max(life);
+            let is_heard = boot >= follower.boot && step.has_taken(frame);
+            follower.boot = follower.boot.max(boot);
             damaged.insert(frame.peer, is_damaged && is_heard);
         }
         for (node, _) in damaged.into_iter().filter(|it| it.1 && step.before().voters.has(it.0)) {
@@ -230,7 +230,7 @@ impl Leadership {
                 *owed = None;
                 continue;
             }
-            let replies = |it: &Frame| it.peer == node && matches!(it.body, Body::Answer);
+            let replies = |it: &Frame| it.peer == node && matches!(it.body, Body::ForwardReply);
             // A receipt releases the reply to PUBLISH, which has no entry.
             let mut arrived = step.traffic.received.iter().chain(&step.traffic.handoffs);
             let has_receipt = arrived.any(|it| matches!(it.body, Body::Delivery));

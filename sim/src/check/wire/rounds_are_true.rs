@@ -83,7 +83,7 @@ impl Replica {
                     self.offers.insert(frame.peer, digest);
                 }
                 Body::Summary { .. } if frame.partition != id => {}
-                Body::Summary { .. } | Body::Piece => _ = self.offers.remove(&frame.peer),
+                Body::Summary { .. } | Body::Fragment => _ = self.offers.remove(&frame.peer),
                 _ => {}
             }
         }

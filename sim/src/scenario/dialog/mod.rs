@@ -10,24 +10,24 @@ use driftless_core::resp::decode;
 
 use crate::check::Moment;
 use crate::check::as_documented::{AS_DOCUMENTED, PROMPT};
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
 use crate::world::World;
 use step::Step;
 
 /// The longest wait for a reply or a message.
-const PATIENCE: Time = 4 * SECOND;
+const TIMEOUT: Time = 4 * SECOND;
 /// How long nothing must arrive: many round trips and syncs with the default settings.
 const SILENCE: Time = 20 * MS;
 /// With 8 choices, fewer than 4 different replies have a probability below one in 10^11.
 const TRIES: usize = 32;
-const LEAST_DIFFERENT: usize = 4;
+const MIN_DIFFERENT: usize = 4;
 /// The draws for each possible reply. Half more or less is five standard deviations away.
 const DRAWS: usize = 100;
 /// The variable with the cursor of the scan that is under way.
 const CURSOR: &str = "$cursor";
 /// A scan that takes more steps is caught in a loop.
-const MOST_STEPS: usize = 1_000;
+const MAX_STEPS: usize = 1_000;
 
 /// The connections and variables of a scenario.
 #[derive(Debug, Default)]
@@ -105,7 +105,7 @@ impl Dialog<'_> {
                 return self.take(true).map_or(Ok(()), |got| Err(unwanted(&got)));
             }
             Step::IsClosed => {
-                if !self.world.run_while(now + PATIENCE, |it| it.connection(client).is_none()) {
+                if !self.world.run_while(now + TIMEOUT, |it| it.connection(client).is_none()) {
                     return Err("it stays open".into());
                 }
             }
@@ -141,7 +141,7 @@ impl Dialog<'_> {
         let mut replies = BTreeSet::new();
         for _ in 0..TRIES {
             replies.insert(self.last_reply(commands)?);
-            if replies.len() == LEAST_DIFFERENT {
+            if replies.len() == MIN_DIFFERENT {
                 return Ok(());
             }
         }
@@ -158,7 +158,7 @@ impl Dialog<'_> {
     }
 
     fn finish_scan(&mut self, commands: &[Vec<String>], count: usize) -> Result<(), String> {
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_STEPS {
             if self.scan_step(commands)? {
                 let found = std::mem::take(self.scanned).len();
                 return if found == count {
@@ -197,14 +197,14 @@ impl Dialog<'_> {
     /// Lets time pass until a value has arrived, and no longer.
     fn next(&mut self, with_pushes: bool) -> Result<String, String> {
         let mut until = self.world.now();
-        let most = self.world.now() + PATIENCE;
-        while until < most && self.world.violation().is_none() {
+        let max = self.world.now() + TIMEOUT;
+        while until < max && self.world.violation().is_none() {
             self.world.run_until(until);
             if let Some(got) = self.take(with_pushes) {
                 return Ok(got);
             }
             self.world.connection(self.client).ok_or("it is closed")?;
-            until = self.world.machines.queue.next_at().map_or(most, |at| at + 1);
+            until = self.world.machines.queue.next_at().map_or(max, |at| at + 1);
         }
         Err("it gets nothing".into())
     }

@@ -3,8 +3,8 @@
 use driftless_core::command::connection::{Measured, Saves};
 use driftless_core::{Span, WallTime};
 
+use crate::hardware::queue::Time;
 use crate::machines::reports::Report;
-use crate::queue::Time;
 use crate::scenario::parse::{Parsed, command_words, number, span};
 
 /// What a connection does or expects.

@@ -3,7 +3,7 @@
 use driftless_core::{Engine, Liveness};
 
 use super::{Engines, NODES, id};
-use crate::queue::MS;
+use crate::hardware::queue::MS;
 use crate::small::adversary::{Pick, Verdict};
 use crate::small::trace::note;
 

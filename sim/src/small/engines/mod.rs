@@ -18,7 +18,7 @@ use driftless_core::{
 use super::adversary::{Verdict, demand};
 use super::network::{Message, Network};
 use super::trace::{note, quietly};
-use crate::queue::MS;
+use crate::hardware::queue::MS;
 pub(super) use actions::OfEngines;
 use host::Host;
 
@@ -26,7 +26,7 @@ pub(super) const NODES: usize = 3;
 /// The true Unix time at the start, in milliseconds.
 const EPOCH: u64 = 1_800_000_000_000;
 /// Nodes that need more turns while time stands still never come to rest.
-const MOST_TURNS: usize = 10_000;
+const MAX_TURNS: usize = 10_000;
 
 pub(super) struct Engines {
     /// The true time, in nanoseconds.
@@ -201,7 +201,7 @@ impl Engines {
         let mut turns = 0;
         loop {
             turns += 1;
-            demand(turns < MOST_TURNS, "Progress", || "the nodes never come to rest".into())?;
+            demand(turns < MAX_TURNS, "Progress", || "the nodes never come to rest".into())?;
             let awake = (0..NODES).filter(|at| self.is_up(*at) && Some(*at) != paused);
             let with_work = awake.clone().find(|at| !self.hosts[*at].disk.is_idle());
             let first = awake.map(|at| (self.hosts[at].wake_at, at)).min();

@@ -14,7 +14,7 @@ pub(super) struct Counter {
 pub(super) struct Use {
     is_increment: bool,
     /// It has to see this value, or a later one.
-    least: i64,
+    min: i64,
 }
 
 impl Counter {
@@ -22,13 +22,13 @@ impl Counter {
     pub(super) fn note_sent(&mut self, is_increment: bool, fresh_at: u64) -> Use {
         self.increments += i64::from(is_increment);
         let seen = self.seen.iter().rfind(|(_, at)| *at <= fresh_at);
-        Use { is_increment, least: seen.map_or(0, |(value, _)| *value) }
+        Use { is_increment, min: seen.map_or(0, |(value, _)| *value) }
     }
 
     /// Judges a reply. `before` is the reply to an earlier command of the same pipeline.
     pub(super) fn check(&mut self, command: Use, before: i64, value: i64, now: u64) -> Verdict {
-        let least = command.least.max(before) + i64::from(command.is_increment);
-        demand(value >= least, "NoStaleRead", || format!("the counter is {value}, not {least}"))?;
+        let min = command.min.max(before) + i64::from(command.is_increment);
+        demand(value >= min, "NoStaleRead", || format!("the counter is {value}, not {min}"))?;
         demand(value <= self.increments, "AtMostOnce", || {
             format!("the counter is {value} after {} increments", self.increments)
         })?;

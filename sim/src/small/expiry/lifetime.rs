@@ -1,6 +1,6 @@
 //! A key that is written once, with a TTL. Its replies are compared with the true time.
 
-use crate::queue::MS;
+use crate::hardware::queue::MS;
 use crate::small::adversary::{Verdict, demand};
 
 /// All times are true ones, in nanoseconds.

@@ -6,13 +6,13 @@ mod lifetime;
 
 use driftless_core::config::{EngineConfig, Reads};
 use driftless_core::placement::KeyspaceSet;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::{ClusterId, Key, Keyspace, NodeId, PartitionId, Span};
 
 use super::adversary::{Action, Pick, Verdict, World, always, demand, maybe, one_of};
 use super::engines::{Engines, NODES, OfEngines, Reply, Value};
 use super::network::{Message, Network};
-use crate::queue::{MS, SECOND};
+use crate::hardware::queue::{MS, SECOND};
 use crate::run::Finding;
 use counter::Counter;
 use lifetime::{Allowance, Lifetime, Seen};
@@ -80,14 +80,14 @@ impl World for ExpiryWorld {
         maybe(4, Self::read_from_replica),
     ];
 
-    fn new(chance: &mut Chance) -> Result<Self, Finding> {
+    fn new(rng: &mut Rng) -> Result<Self, Finding> {
         let mut config = EngineConfig::new(ClusterId(1), NodeId(1));
-        config.reads = one_of(chance, &[Reads::Lease, Reads::Lease, Reads::Quorum]);
-        config.limits.expire_batch = one_of(chance, &[1, 100]);
-        config.limits.log_bytes = one_of(chance, &[200, 1 << 20]);
+        config.reads = one_of(rng, &[Reads::Lease, Reads::Lease, Reads::Quorum]);
+        config.limits.expire_batch = one_of(rng, &[1, 100]);
+        config.limits.log_bytes = one_of(rng, &[200, 1 << 20]);
         config.timing.max_staleness = Span(MAX_STALENESS);
         Ok(Self {
-            engines: Engines::found(config, KeyspaceSet(0), chance.bits())?,
+            engines: Engines::found(config, KeyspaceSet(0), rng.bits())?,
             keys: Vec::new(),
             counter: Counter::default(),
             commands: Vec::new(),

@@ -4,7 +4,7 @@ use driftless_core::Index;
 use driftless_core::raft_harness::Node;
 
 use super::{RaftWorld, id, pairs};
-use crate::queue::MS;
+use crate::hardware::queue::MS;
 use crate::small::adversary::{Action, Pick, Verdict, always, maybe};
 use crate::small::trace::{note, quietly};
 

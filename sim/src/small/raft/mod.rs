@@ -6,13 +6,13 @@ mod promises;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::raft_harness::{Node, Sent, describe};
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_core::{ClusterId, Epoch, Instant, NodeId, Span};
 
 use super::adversary::{Action, Verdict, World, demand, one_of};
 use super::network::{Message, Network};
 use super::trace::{note, quietly};
-use crate::queue::{MS, SECOND};
+use crate::hardware::queue::{MS, SECOND};
 use crate::run::Finding;
 use promises::Promises;
 
@@ -21,7 +21,7 @@ const DRIFT: u64 = 10;
 /// How long a cluster without faults may take for an election, a move and a commit.
 const RECOVERY: u64 = 30 * SECOND;
 /// Nodes that need more turns while time stands still never come to rest.
-const MOST_TURNS: usize = 10_000;
+const MAX_TURNS: usize = 10_000;
 
 pub(super) struct RaftWorld {
     nodes: Vec<Node>,
@@ -41,22 +41,22 @@ impl World for RaftWorld {
     const STEPS: usize = 1_000;
     const ACTIONS: &'static [Action<Self>] = actions::ALL;
 
-    fn new(chance: &mut Chance) -> Result<Self, Finding> {
-        let count = one_of(chance, &[2, 3, 3, 3, 3, 4, 5]);
+    fn new(rng: &mut Rng) -> Result<Self, Finding> {
+        let count = one_of(rng, &[2, 3, 3, 3, 3, 4, 5]);
         let voters: Vec<NodeId> = (0..count).map(id).collect();
-        let append_bytes = one_of(chance, &[1, 40, 1 << 20]);
-        let in_flight_bytes = one_of(chance, &[60, 1 << 20]);
+        let append_bytes = one_of(rng, &[1, 40, 1 << 20]);
+        let in_flight_bytes = one_of(rng, &[60, 1 << 20]);
         let node = |id: &NodeId| {
             let mut config = EngineConfig::new(ClusterId(1), *id);
             config.limits.append_bytes = append_bytes;
             config.limits.in_flight_bytes = in_flight_bytes;
             config.timing.drift_ppm = DRIFT * 10_000;
-            config.timing.lease = Span::millis(one_of(chance, &[0, 50, 400, 400]));
-            Node::new(config, &voters, chance.bits() >> 1)
+            config.timing.lease = Span::millis(one_of(rng, &[0, 50, 400, 400]));
+            Node::new(config, &voters, rng.bits() >> 1)
         };
         let mut world = Self {
             nodes: voters.iter().map(node).collect(),
-            rates: (0..count).map(|_| one_of(chance, &[100, 100 + DRIFT])).collect(),
+            rates: (0..count).map(|_| one_of(rng, &[100, 100 + DRIFT])).collect(),
             now: 0,
             network: Network::new(count, describe),
             promises: Promises::default(),
@@ -66,7 +66,7 @@ impl World for RaftWorld {
         };
         note!("{count} nodes, whose clocks run at {:?} percent", world.rates);
         quietly(|| (0..count).try_for_each(|node| world.restart(node)))?;
-        if chance.chance(3, 4) {
+        if rng.chance(3, 4) {
             world.heal()?;
             let leader = world.nodes.iter().position(Node::leads).expect("they have settled");
             note!("n{} is elected, and commits an entry", leader + 1);
@@ -171,7 +171,7 @@ impl RaftWorld {
 
     /// Delivers and syncs until nothing is left to do.
     fn settle(&mut self) -> Verdict {
-        for _ in 0..MOST_TURNS {
+        for _ in 0..MAX_TURNS {
             if !self.deliver_or_sync()? {
                 return Ok(());
             }

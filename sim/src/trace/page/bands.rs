@@ -6,7 +6,7 @@ use std::ops::Range;
 use driftless_core::{PartitionId, Role};
 
 use super::packed::Item;
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 use crate::trace::{Kind, Party, Process, Record};
 
 /// What a band is about. A party has at most one band of each topic at a time.

@@ -8,7 +8,7 @@ mod packed;
 use serde_json::json;
 
 use super::{Delivery, Filter, Kind, Party, Record, Trace};
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 use packed::{Item, Packed};
 
 /// A page has at most this number of bytes, or [`EVENT_BYTES`] for each event if that is more.
@@ -34,7 +34,7 @@ impl Trace {
             |record: &Record| record.kind == Kind::Violation || filter.accepts(self, record);
         let mut items: Vec<_> =
             records.iter().filter(|it| is_shown(it)).map(|it| item(it)).collect();
-        let most = PAGE_BYTES.max(EVENT_BYTES * items.len());
+        let max = PAGE_BYTES.max(EVENT_BYTES * items.len());
         let times = items.first().zip(items.last()).map_or(0..0, |(first, last)| first.at..last.at);
         let has_party = |band: &Item| filter.accepts_party(self, band.party);
         items.extend(bands::within(&records, &times).into_iter().filter(has_party));
@@ -45,7 +45,7 @@ impl Trace {
             let cut = packed.is_cut().then_some(length);
             let run = packed.into_json(&self.names);
             page = html(&json!({"title": title, "settings": settings, "cut": cut, "run": run}));
-            if page.len() <= most {
+            if page.len() <= max {
                 break;
             }
         }
@@ -69,7 +69,7 @@ fn item(record: &Record) -> Item {
         Kind::Message(Delivery::Delivered(then)) => ("message", then.saturating_sub(at)),
         Kind::Message(Delivery::Lost) => ("lost", 0),
         Kind::Message(Delivery::InFlight) => ("in flight", 0),
-        Kind::Answer { since } => ("answer", at.saturating_sub(since)),
+        Kind::Reply { since } => ("answer", at.saturating_sub(since)),
         Kind::Begins | Kind::Ends => ("effect", 0),
         _ => (kind.name(), 0),
     };

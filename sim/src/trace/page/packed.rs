@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use driftless_core::PartitionId;
 use serde_json::{Value, json};
 
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 use crate::trace::Party;
 use crate::trace::frames::on_one_line;
 use crate::trace::record::Names;
@@ -18,13 +18,13 @@ use crate::trace::record::Names;
 /// Stands for a number in a pattern. No text has it, since control characters are escaped.
 const NUMBER: char = '\t';
 /// JavaScript holds numbers of this many decimal digits exactly.
-const MOST_DIGITS: usize = 15;
+const MAX_DIGITS: usize = 15;
 
 /// An event or a band.
 #[derive(Debug)]
 pub(super) struct Item {
     pub(super) at: Time,
-    /// The duration of a band or a delivery, or the time that a client has waited for an answer.
+    /// The duration of a band or a delivery, or the time that a client has waited for a reply.
     pub(super) span: Time,
     pub(super) party: Party,
     pub(super) kind: &'static str,
@@ -119,7 +119,7 @@ fn split(text: &str) -> (String, Vec<u64>) {
     let mut digits = 0;
     for letter in on_one_line(text).chars() {
         match (letter.to_digit(10).map(u64::from), numbers.last_mut()) {
-            (Some(digit), Some(last)) if *last > 0 && (1..MOST_DIGITS).contains(&digits) => {
+            (Some(digit), Some(last)) if *last > 0 && (1..MAX_DIGITS).contains(&digits) => {
                 *last = *last * 10 + digit;
                 digits += 1;
             }

@@ -42,9 +42,9 @@ export const isMessage = (kind) => kind === "message" || kind === "lost" || kind
 /** @param {string} kind @param {string} text */
 function familyOf(kind, text) {
   if (isMessage(kind)) {
-    if (/^(Heartbeat|Gossip|Room|Relay \S+ \S+ \[Heartbeat)/.test(text)) return "heartbeats";
+    if (/^(Heartbeat|Gossip|Headroom|Relay \S+ \S+ \[Heartbeat)/.test(text)) return "heartbeats";
     if (/^(RequestVote|TimeoutNow|Resigned|Leads|AskLeads|Blank)/.test(text)) return "elections";
-    return /^(Forward|Answer|Query|Command|Receipt|Publ|\w*Subscr)/.test(text)
+    return /^(Forward|Query|Command|Receipt|Publ|\w*Subscr)/.test(text)
       ? "forwarding"
       : "replication";
   }

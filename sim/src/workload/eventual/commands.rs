@@ -7,8 +7,8 @@ use crate::check::eventual::{KEPT, Sender, UNIQUE};
 use crate::connections::Clients;
 use crate::generate::spec_of;
 use crate::options::EventualWorkload;
-use crate::workload::eventual::{Eventual, EventualAnswer, KEYSPACES, send_known};
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::eventual::{Eventual, EventualReply, KEYSPACES, send_known};
+use crate::workload::mixed::other_commands::OnReply;
 
 /// The first letter of the keys of each type: strings, counters, sets, hashes and sorted sets.
 const TYPES: [char; 5] = ['t', 'c', 's', 'h', 'z'];
@@ -24,19 +24,19 @@ impl Eventual {
         workload: EventualWorkload,
         clients: &mut Clients<'_>,
     ) {
-        let chance = &mut clients.machines.chances.eventual;
+        let rng = &mut clients.machines.rngs.eventual;
         let is_flushed = sender.keyspace == KEYSPACES[1];
-        if is_flushed && chance.chance(workload.flushes, 1_000) {
+        if is_flushed && rng.chance(workload.flushes, 1_000) {
             return self.send_line(client, "FLUSHDB".into(), true, clients);
         }
         if let Some(line) = self.generated(workload, clients) {
             let spec = spec_of(&line.split(' ').collect::<Vec<_>>());
             return self.send_line(client, line, spec.is_some_and(|it| it.has(WRITE)), clients);
         }
-        let chance = &mut clients.machines.chances.eventual;
-        let some = chance.up_to(workload.keys);
-        let other = chance.up_to(workload.keys);
-        let (line, writes) = match chance.up_to(99) {
+        let rng = &mut clients.machines.rngs.eventual;
+        let some = rng.up_to(workload.keys);
+        let other = rng.up_to(workload.keys);
+        let (line, writes) = match rng.up_to(99) {
             0..12 if !is_flushed => {
                 let id =
                     clients.findings.eventual.next_increment(Moment(clients.machines.now), sender);
@@ -50,7 +50,7 @@ impl Eventual {
                 (format!("{read}{}", some % workload.keys), false)
             }
             16..22 if !is_flushed => (format!("GET {KEPT}{some}"), false),
-            26..31 => (format!("WAIT {} {}", chance.between(1, 2), chance.between(1, 100)), false),
+            26..31 => (format!("WAIT {} {}", rng.between(1, 2), rng.between(1, 100)), false),
             31..34 => return self.send_transaction(client, sender, workload, clients),
             34..36 => (format!("MSET t{some} {other} c{other} {some}"), true),
             36..38 => (format!("DEL t{some} h{other}"), true),
@@ -80,15 +80,15 @@ impl Eventual {
             clients.send_untagged(client, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
             clients.findings.eventual.sent(Moment(clients.machines.now), sender, line)
         });
-        clients.send_unrecorded(client, &[b"EXEC"], EventualAnswer::Executed(ids));
+        clients.send_unrecorded(client, &[b"EXEC"], EventualReply::Executed(ids));
     }
 
     /// Half of the time, a command of the grammar. It gets the keys that the other commands fill.
     fn generated(&self, workload: EventualWorkload, clients: &mut Clients<'_>) -> Option<String> {
         let machines = &mut *clients.machines;
-        let chance = &mut machines.chances.eventual;
-        let generator = self.generator.as_ref().filter(|_| chance.chance(1, 2))?;
-        let command = generator.on_keys(chance, machines.nodes[0].clock.read(machines.now).wall.0);
+        let rng = &mut machines.rngs.eventual;
+        let generator = self.generator.as_ref().filter(|_| rng.chance(1, 2))?;
+        let command = generator.on_keys(rng, machines.nodes[0].clock.read(machines.now).wall.0);
         // A write could repeat the unique value of a SET.
         let only_reads = spec_of(&command).is_some_and(|spec| !spec.has(WRITE));
         let words = command.iter().map(|word| {
@@ -96,7 +96,7 @@ impl Eventual {
                 return String::from_utf8_lossy(word).into_owned();
             };
             let letter = match letter {
-                b's' if only_reads && chance.chance(1, 2) => 't',
+                b's' if only_reads && rng.chance(1, 2) => 't',
                 b's' => 'c',
                 b'm' => 's',
                 other => other.into(),
@@ -109,19 +109,18 @@ impl Eventual {
 
 /// A write of one key.
 fn eventual_write(workload: EventualWorkload, clients: &mut Clients<'_>) -> String {
-    let chance = &mut clients.machines.chances.eventual;
-    let kind = TYPES[chance.up_to(4) as usize];
-    let other_kind = TYPES[chance.up_to(4) as usize];
-    let letter = if chance.chance(workload.wrong_type, 100) { other_kind } else { kind };
-    let key = format!("{letter}{}", chance.up_to(workload.keys - 1));
-    let element = chance.up_to(workload.keys);
-    let number = chance.between(1, 9);
-    let padding =
-        if chance.chance(workload.long_values, 100) { LONG + chance.up_to(LONG) } else { 0 };
-    if chance.chance(workload.deadlines, 100) {
-        let longest = [100, 2_000, 6_000][chance.up_to(2) as usize];
-        let ms = chance.between(1, longest);
-        return match (kind, chance.up_to(3)) {
+    let rng = &mut clients.machines.rngs.eventual;
+    let kind = TYPES[rng.up_to(4) as usize];
+    let other_kind = TYPES[rng.up_to(4) as usize];
+    let letter = if rng.chance(workload.wrong_type, 100) { other_kind } else { kind };
+    let key = format!("{letter}{}", rng.up_to(workload.keys - 1));
+    let element = rng.up_to(workload.keys);
+    let number = rng.between(1, 9);
+    let padding = if rng.chance(workload.long_values, 100) { LONG + rng.up_to(LONG) } else { 0 };
+    if rng.chance(workload.deadlines, 100) {
+        let longest = [100, 2_000, 6_000][rng.up_to(2) as usize];
+        let ms = rng.between(1, longest);
+        return match (kind, rng.up_to(3)) {
             ('t', 0 | 1) => format!("SET {key} {} PX {ms}", unique_value(padding, clients)),
             ('h', 0 | 1) => format!("HPEXPIRE {key} {ms} FIELDS 1 {element}"),
             ('h', 2) => format!("HPERSIST {key} FIELDS 1 {element}"),
@@ -129,7 +128,7 @@ fn eventual_write(workload: EventualWorkload, clients: &mut Clients<'_>) -> Stri
             _ => format!("PEXPIRE {key} {ms}"),
         };
     }
-    match (kind, chance.up_to(9)) {
+    match (kind, rng.up_to(9)) {
         (_, 0) => format!("DEL {key}"),
         ('t', 1 | 2) => format!("APPEND {key} {number}"),
         ('t', _) => format!("SET {key} {}", unique_value(padding, clients)),
@@ -149,12 +148,12 @@ fn eventual_write(workload: EventualWorkload, clients: &mut Clients<'_>) -> Stri
 }
 
 fn log_in(client: usize, clients: &mut Clients<'_>) {
-    let chance = &mut clients.machines.chances.eventual;
-    let number = chance.up_to(2) as u8;
+    let rng = &mut clients.machines.rngs.eventual;
+    let number = rng.up_to(2) as u8;
     let user = format!("u{number}");
-    let password = format!("p{}", chance.up_to(1));
+    let password = format!("p{}", rng.up_to(1));
     let words = [b"AUTH", user.as_bytes(), password.as_bytes()];
-    clients.send_unrecorded(client, &words, OnAnswer::LoggedIn(Some(number)));
+    clients.send_unrecorded(client, &words, OnReply::LoggedIn(Some(number)));
 }
 
 /// A value that no other write has, with some bytes more. It ends with a letter, so APPEND of a

@@ -12,12 +12,12 @@ use crate::check::error_fits::PROTOCOL;
 use crate::check::eventual::{CommandId, OPEN, Sender};
 use crate::check::{Moment, Reply};
 use crate::connections::client::role;
-use crate::connections::reply::{self, Answer};
+use crate::connections::reply::{self, Parsed};
 use crate::connections::{Clients, Connections};
 use crate::generate::Generator;
-use crate::machines::chances::Indices as _;
+use crate::hardware::queue::{MS, Time};
+use crate::machines::rngs::Indices as _;
 use crate::options::EventualWorkload;
-use crate::queue::{MS, Time};
 use crate::workload::Workload;
 use crate::workload::eventual::commands::unique_value;
 use crate::workload::per_client::PerClient;
@@ -37,9 +37,9 @@ pub(crate) struct Eventual {
     generator: Option<Generator>,
 }
 
-/// The meaning of an answer to such a client.
+/// The meaning of a reply to such a client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum EventualAnswer {
+pub(crate) enum EventualReply {
     /// The connection may be used in its eventual keyspace, if this was its last preparation.
     Prepared,
     /// The checkers of eventual keyspaces know the command.
@@ -72,13 +72,13 @@ enum Task {
 }
 
 impl Workload for Eventual {
-    type Tag = EventualAnswer;
+    type Tag = EventualReply;
 
     /// Adds the clients that the workload asks for.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         let Some(workload) = clients.options.workload.eventual else { return };
-        let chance = &mut clients.machines.chances.eventual;
-        let generator = || Generator::of_eventual(chance, clients.options.may_have_level_16());
+        let rng = &mut clients.machines.rngs.eventual;
+        let generator = || Generator::of_eventual(rng, clients.options.may_have_level_16());
         self.generator = clients.options.workload.goes_on.then(generator);
         let working = (0..workload.clients).map(|at| (Task::Works, KEYSPACES[at / 2 % 2]));
         let changing = workload.changes_kind.then_some((Task::ChangesKind, CHANGING));
@@ -102,12 +102,12 @@ impl Workload for Eventual {
             return;
         };
         let mut longest = if task == Task::Works { workload.think } else { CHANGE_EVERY };
-        let roams = clients.machines.chances.eventual.chance(clients.options.workload.roaming, 300);
+        let roams = clients.machines.rngs.eventual.chance(clients.options.workload.roaming, 300);
         if let Some(since) = clients.connections[client].oldest_pending() {
             clients.time_out(client, since);
         } else if is_spoiled || roams || clients.connections.connection(client).is_none() {
             clients.disconnect_client(client);
-            let node = clients.machines.chances.eventual.index(clients.machines.nodes.len());
+            let node = clients.machines.rngs.eventual.index(clients.machines.nodes.len());
             if !clients.machines.nodes[node].retiring
                 && !clients.machines.nodes[node].abandoned
                 && clients.open(client, node)
@@ -120,7 +120,7 @@ impl Workload for Eventual {
         } else {
             self.work_eventually(client, workload, clients);
         }
-        let pause = 1 + clients.machines.chances.eventual.up_to(longest);
+        let pause = 1 + clients.machines.rngs.eventual.up_to(longest);
         clients.act_after(client, pause);
     }
 
@@ -128,37 +128,33 @@ impl Workload for Eventual {
     fn connected(&mut self, client: usize, clients: &mut Clients<'_>) {
         let Some(workload) = clients.options.workload.eventual else { return };
         let Some(state) = &mut self.states[client] else { return };
-        let chance = &mut clients.machines.chances.eventual;
-        let chooses = state.task == Task::Works && chance.chance(workload.levels, 100);
-        let chosen = [Ack::Local, Ack::Majority, Ack::All][chance.index(3)];
+        let rng = &mut clients.machines.rngs.eventual;
+        let chooses = state.task == Task::Works && rng.chance(workload.levels, 100);
+        let chosen = [Ack::Local, Ack::Majority, Ack::All][rng.index(3)];
         state.level = if chooses { chosen } else { Ack::Reachable };
         state.is_spoiled = false;
         let keyspace = state.keyspace.0.to_string();
-        clients.send_unrecorded(
-            client,
-            &[b"SELECT", keyspace.as_bytes()],
-            EventualAnswer::Prepared,
-        );
+        clients.send_unrecorded(client, &[b"SELECT", keyspace.as_bytes()], EventualReply::Prepared);
         if chooses {
             let words: [&[u8]; 3] = [b"CLIENT", b"ACK", chosen.name().as_bytes()];
-            clients.send_unrecorded(client, &words, EventualAnswer::Prepared);
+            clients.send_unrecorded(client, &words, EventualReply::Prepared);
         }
     }
 
     fn replied(
         &mut self,
         client: usize,
-        tag: EventualAnswer,
-        answer: &[u8],
+        tag: EventualReply,
+        response: &[u8],
         clients: &mut Clients<'_>,
     ) {
         match tag {
-            EventualAnswer::Prepared => {
-                self.eventual_client(client).is_spoiled |= answer.starts_with(b"-");
+            EventualReply::Prepared => {
+                self.eventual_client(client).is_spoiled |= response.starts_with(b"-");
             }
-            EventualAnswer::Known { id, .. } => self.eventual_answered(client, id, answer, clients),
-            EventualAnswer::Executed(ids) => {
-                let Ok(Some((Value::Array(mut replies), _))) = decode(answer) else { return };
+            EventualReply::Known { id, .. } => self.eventual_replied(client, id, response, clients),
+            EventualReply::Executed(ids) => {
+                let Ok(Some((Value::Array(mut replies), _))) = decode(response) else { return };
                 for (id, reply) in ids.into_iter().zip(iter::from_fn(|| replies.next_encoded())) {
                     self.judge(client, id, reply, clients);
                 }
@@ -183,7 +179,7 @@ impl Eventual {
         if !clients.machines.rings.newest().eventual_keyspaces().has(sender.keyspace) {
             return;
         }
-        let burst = if clients.machines.chances.eventual.chance(1, 3) { 3 } else { 1 };
+        let burst = if clients.machines.rngs.eventual.chance(1, 3) { 3 } else { 1 };
         for _ in 0..burst {
             self.send_eventual_command(client, sender, workload, clients);
         }
@@ -194,8 +190,8 @@ impl Eventual {
         let eventual = clients.machines.rings.newest().eventual_keyspaces();
         let mut wanted = KEYSPACES.into_iter().chain([CHANGING]).filter(|it| !eventual.has(*it));
         let next = wanted.next().filter(|next| clients.machines.faulty || *next != CHANGING);
-        let writes = next.is_none_or(|next| next == CHANGING)
-            && clients.machines.chances.eventual.chance(1, 2);
+        let writes =
+            next.is_none_or(|next| next == CHANGING) && clients.machines.rngs.eventual.chance(1, 2);
         if let Some(Keyspace(next)) = next {
             let setting = format!("kind.{next}");
             let words: [&[u8]; 4] = [b"RING", b"SET", setting.as_bytes(), b"eventual"];
@@ -208,7 +204,7 @@ impl Eventual {
         }
     }
 
-    /// Sends a command whose answer the checkers get.
+    /// Sends a command whose reply the checkers get.
     pub(crate) fn send_line(
         &mut self,
         client: usize,
@@ -221,47 +217,47 @@ impl Eventual {
         send_known(client, id, writes, clients);
     }
 
-    /// The answer to such a command leaves a node.
-    fn eventual_answered(
+    /// The reply to such a command leaves a node.
+    fn eventual_replied(
         &mut self,
         client: usize,
         id: CommandId,
-        answer: &[u8],
+        reply: &[u8],
         clients: &mut Clients<'_>,
     ) {
         // After a change of kind, a node with an old ring may still name a leader.
         let keyspace = self.eventual_client(client).keyspace;
-        if answer.starts_with(b"-MOVED") && clients.options.eventual.has(keyspace) {
+        if reply.starts_with(b"-MOVED") && clients.options.eventual.has(keyspace) {
             clients.report_violation(
                 PROTOCOL,
                 format!("client {client} got MOVED for an eventual key"),
             );
         }
-        self.eventual_client(client).is_served = answer == b"+OK\r\n";
-        self.judge(client, id, answer, clients);
+        self.eventual_client(client).is_served = reply == b"+OK\r\n";
+        self.judge(client, id, reply, clients);
     }
 
     /// Shows the checkers the reply to one command, which may be part of a transaction.
-    fn judge(&mut self, client: usize, id: CommandId, answer: &[u8], clients: &mut Clients<'_>) {
-        clients.findings.eventual.replied(Moment(clients.machines.now), id, answer);
-        let Ok((Answer::One(ref reply), ..)) = reply::take(answer) else { return };
+    fn judge(&mut self, client: usize, id: CommandId, response: &[u8], clients: &mut Clients<'_>) {
+        clients.findings.eventual.replied(Moment(clients.machines.now), id, response);
+        let Ok((Parsed::One(ref reply), ..)) = reply::take(response) else { return };
         let mut words = clients.findings.eventual.line(id).split(' ');
         if let (Some("SET"), Some(name), Reply::Ok) = (words.next(), words.next(), reply) {
             let keyspace = self.eventual_client(client).keyspace;
             let name = name.to_owned();
             clients.check_growth(client, Key { keyspace, name: name.as_bytes() });
         }
-        clients.findings.eventual.answered(Moment(clients.machines.now), id, reply);
+        clients.findings.eventual.concluded(Moment(clients.machines.now), id, reply);
     }
 
-    /// The write that is the only command of a client to wait for its answer.
+    /// The write that is the only command of a client to wait for its reply.
     pub(crate) fn only_write(
         &self,
         client: usize,
         connections: &Connections,
     ) -> Option<(Keyspace, CommandId)> {
         let state = connections.clients.get(client).filter(|state| state.pending.len() == 1)?;
-        let EventualAnswer::Known { id, writes: true } = state.pending[0].tag()? else {
+        let EventualReply::Known { id, writes: true } = state.pending[0].tag()? else {
             return None;
         };
         Some((self.states[client]?.keyspace, id))
@@ -281,5 +277,5 @@ impl Eventual {
 fn send_known(client: usize, id: CommandId, writes: bool, clients: &mut Clients<'_>) {
     let line = clients.findings.eventual.line(id).to_owned();
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    clients.send_unrecorded(client, &words, EventualAnswer::Known { id, writes });
+    clients.send_unrecorded(client, &words, EventualReply::Known { id, writes });
 }

@@ -8,7 +8,7 @@ use driftless_core::{Key, Keyspace};
 use crate::check::{bounded, ttl_bounds};
 use crate::connections::Clients;
 use crate::coverage::Situation;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::other_commands::OnReply;
 use crate::workload::mixed::transactions::is_counting;
 
 /// All keys begin with this, so they are in one partition.
@@ -23,15 +23,15 @@ const MEMBERS: u64 = 40;
 pub(super) fn use_collection(client: usize, clients: &mut Clients<'_>) {
     // EXEC would forget a watched counter.
     let may_transact = clients.connections[client].user.is_none() && !is_counting(client, clients);
-    let chance = &mut clients.machines.chances.collections;
+    let rng = &mut clients.machines.rngs.collections;
     let mut pick = |keys: [&'static str; 2]| {
-        if chance.chance(1, 2) { (keys[0], keys[1]) } else { (keys[1], keys[0]) }
+        if rng.chance(1, 2) { (keys[0], keys[1]) } else { (keys[1], keys[0]) }
     };
     let [(list, list2), (set, set2), (hash, hash2), (sorted, sorted2)] = KEYS.map(&mut pick);
-    let some = chance.up_to(MEMBERS);
-    let other = chance.up_to(MEMBERS);
-    let few = chance.between(1, 3);
-    let line = match chance.up_to(29) {
+    let some = rng.up_to(MEMBERS);
+    let other = rng.up_to(MEMBERS);
+    let few = rng.between(1, 3);
+    let line = match rng.up_to(29) {
         0 if may_transact => return set_field_again(client, hash, some, clients),
         1..=3 => return read_collection(client, [list, set, sorted][few as usize - 1], clients),
         4 | 5 => format!("RPUSH {list} {some} {other} {some}"),
@@ -66,16 +66,16 @@ fn read_collection(client: usize, key: &str, clients: &mut Clients<'_>) {
         b'S' => &[b"SMEMBERS", name],
         _ => &[b"ZRANGE", name, b"0", b"-1"],
     };
-    // An answer that waits behind earlier ones may leave in a later turn than the one that made
+    // A reply that waits behind earlier ones may leave in a later turn than the one that made
     // it.
-    let on_answer =
-        if clients.connections.waits(client) { OnAnswer::Nothing } else { OnAnswer::Items };
-    clients.send_unrecorded(client, words, on_answer);
+    let on_reply =
+        if clients.connections.waits(client) { OnReply::Nothing } else { OnReply::Items };
+    clients.send_unrecorded(client, words, on_reply);
 }
 
 /// A client has read a collection.
-pub(super) fn check_bounded(answer: &[u8], clients: &mut Clients<'_>) {
-    let wrong = bounded::judge(answer, clients.options.limits.steps);
+pub(super) fn check_bounded(reply: &[u8], clients: &mut Clients<'_>) {
+    let wrong = bounded::judge(reply, clients.options.limits.steps);
     if let Some(what) = wrong.filter(|_| clients.machines.only_requests) {
         clients.report_violation(bounded::NAME, what);
     }
@@ -90,12 +90,12 @@ fn set_field_again(client: usize, hash: &str, field: u64, clients: &mut Clients<
     clients.send_untagged(client, &[b"HSET", hash, field, b"x"]);
     let words: &[&[u8]] = &[b"HPTTL", hash, b"FIELDS", b"1", field];
     clients.send_untagged(client, words);
-    clients.send_unrecorded(client, &[b"EXEC"], OnAnswer::FieldSet);
+    clients.send_unrecorded(client, &[b"EXEC"], OnReply::FieldSet);
 }
 
 /// The field that was just set must have no deadline.
-pub(super) fn check_field(answer: &[u8], clients: &mut Clients<'_>) {
-    let Ok(Some((Value::Array(mut parts), _))) = decode(answer) else { return };
+pub(super) fn check_field(reply: &[u8], clients: &mut Clients<'_>) {
+    let Ok(Some((Value::Array(mut parts), _))) = decode(reply) else { return };
     let Some(Value::Array(mut left)) = parts.nth(1) else { return };
     if let Some(Value::Integer(left)) = left.next()
         && left != -1

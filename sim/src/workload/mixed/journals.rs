@@ -5,8 +5,8 @@
 use crate::check::Moment;
 use crate::check::appended_once::{self, JOURNALS};
 use crate::connections::Clients;
-use crate::machines::chances::Indices as _;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::machines::rngs::Indices as _;
+use crate::workload::mixed::other_commands::OnReply;
 use crate::workload::mixed::scripts::{idle, send_texts};
 use crate::workload::mixed::transactions::is_counting;
 
@@ -20,12 +20,12 @@ const DISTANT: &str = "1000000000";
 /// Whether the next command is one on a journal.
 pub(super) fn wants_journal(clients: &mut Clients<'_>) -> bool {
     let share = clients.options.workload.journals;
-    share > 0 && clients.machines.chances.extras.chance(share, 100)
+    share > 0 && clients.machines.rngs.extras.chance(share, 100)
 }
 
 /// Appends to a journal, reads it, or changes it in a way that leaves its elements.
 pub(super) fn use_journal(client: usize, clients: &mut Clients<'_>) {
-    let journal = clients.machines.chances.extras.index(JOURNALS.len());
+    let journal = clients.machines.rngs.extras.index(JOURNALS.len());
     let key = JOURNALS[journal];
     let number = clients.connections.journals.next_number();
     let idle = idle(clients);
@@ -38,10 +38,10 @@ pub(super) fn use_journal(client: usize, clients: &mut Clients<'_>) {
     let expire: &[&str] = &["PEXPIRE", key, DISTANT];
     // It visits all elements, and finds none.
     let search: &[&str] = &["LREM", key, "0", "absent"];
-    let (commands, elements): (&[&[&str]], _) = match clients.machines.chances.extras.up_to(11) {
+    let (commands, elements): (&[&[&str]], _) = match clients.machines.rngs.extras.up_to(11) {
         0..3 => return read_journal(client, journal, clients),
-        3 => return send_texts(client, expire, OnAnswer::Nothing, clients),
-        4 => return send_texts(client, search, OnAnswer::Nothing, clients),
+        3 => return send_texts(client, expire, OnReply::Nothing, clients),
+        4 => return send_texts(client, search, OnReply::Nothing, clients),
         5 if may_queue && has_scripts => (&[&["MULTI"], push, script, &["EXEC"]], 3),
         6 if may_queue => (&[&["MULTI"], push, search, push, &["EXEC"]], 2),
         7 | 8 if may_queue => (&[&["MULTI"], push, expire, push, &["EXEC"]], 2),
@@ -51,9 +51,9 @@ pub(super) fn use_journal(client: usize, clients: &mut Clients<'_>) {
     clients.connections.journals.appends(Moment(clients.machines.now), client, journal, elements);
     let (last, queued) = commands.split_last().expect("there is a command");
     for words in queued {
-        send_texts(client, words, OnAnswer::Nothing, clients);
+        send_texts(client, words, OnReply::Nothing, clients);
     }
-    send_texts(client, last, OnAnswer::Journal(number), clients);
+    send_texts(client, last, OnReply::Journal(number), clients);
 }
 
 pub(crate) fn read_journal(client: usize, journal: usize, clients: &mut Clients<'_>) {
@@ -61,14 +61,14 @@ pub(crate) fn read_journal(client: usize, journal: usize, clients: &mut Clients<
     let stale = clients.staleness(client);
     clients.connections.journals.reads(Moment(clients.machines.now), client, journal, stale);
     let words = ["LRANGE", JOURNALS[journal], "0", "-1"];
-    send_texts(client, &words, OnAnswer::Journal(number), clients);
+    send_texts(client, &words, OnReply::Journal(number), clients);
 }
 
-/// The answer to a command on a journal leaves a node.
-pub(super) fn journal_answered(number: usize, answer: &[u8], clients: &mut Clients<'_>) {
+/// The reply to a command on a journal leaves a node.
+pub(super) fn journal_replied(number: usize, reply: &[u8], clients: &mut Clients<'_>) {
     let losses = clients.checkers.losses();
     if let Err(what) =
-        clients.connections.journals.answered(Moment(clients.machines.now), number, answer, losses)
+        clients.connections.journals.replied(Moment(clients.machines.now), number, reply, losses)
     {
         clients.report_violation(appended_once::NAME, what);
     }

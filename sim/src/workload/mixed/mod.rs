@@ -16,15 +16,15 @@ use driftless_core::PartitionId;
 use crate::check::Kind;
 use crate::check::one_holder::OneHolder;
 use crate::check::watch_guarantees::WatchedChanges;
-use crate::check::whole_answer::WholeAnswer;
+use crate::check::whole_reply::WholeReply;
 use crate::connections::Clients;
 use crate::connections::client::Client;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::Machines;
-use crate::machines::chances::Indices as _;
-use crate::queue::{MS, Time};
+use crate::machines::rngs::Indices as _;
 use crate::workload::mixed::collections::{check_bounded, check_field};
-use crate::workload::mixed::journals::journal_answered;
-use crate::workload::mixed::other_commands::{OnAnswer, check_wait};
+use crate::workload::mixed::journals::journal_replied;
+use crate::workload::mixed::other_commands::{OnReply, check_wait};
 use crate::workload::mixed::scripts::undone;
 use crate::workload::mixed::strings::ask_one;
 use crate::workload::mixed::transactions::{counted, read_whole, watched};
@@ -40,11 +40,11 @@ const RECONNECT_AFTER: Time = 50 * MS;
 pub(crate) struct Mixed {
     watches: PerClient<Watch>,
     locks: OneHolder,
-    whole_answer: WholeAnswer,
+    whole_reply: WholeReply,
 }
 
 impl Workload for Mixed {
-    type Tag = OnAnswer;
+    type Tag = OnReply;
 
     /// Adds the ordinary clients. The last ones watch changes.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
@@ -71,7 +71,7 @@ impl Workload for Mixed {
         if state.done && state.pending.is_empty() {
             return;
         }
-        let mut pause = 1 + clients.machines.chances.workload.up_to(clients.options.workload.think);
+        let mut pause = 1 + clients.machines.rngs.workload.up_to(clients.options.workload.think);
         let state = &clients.connections[client];
         if let Some(oldest) = state.pending.front() {
             clients.time_out(client, oldest.since);
@@ -84,8 +84,7 @@ impl Workload for Mixed {
             let key = key_of(partition, clients);
             ask_one(client, Kind::Get, &key, false, 0, clients);
         } else {
-            for _ in 0..=clients.machines.chances.workload.up_to(clients.options.workload.burst - 1)
-            {
+            for _ in 0..=clients.machines.rngs.workload.up_to(clients.options.workload.burst - 1) {
                 self.ask(client, clients);
             }
         }
@@ -101,36 +100,36 @@ impl Workload for Mixed {
         clients.send_untagged(client, &[b"SELECT", keyspace.as_bytes()]);
     }
 
-    /// Handles an answer that leaves a node for a client.
+    /// Handles a reply that leaves a node for a client.
     fn replied(
         &mut self,
         client: usize,
-        on_answer: OnAnswer,
-        answer: &[u8],
+        on_reply: OnReply,
+        reply: &[u8],
         clients: &mut Clients<'_>,
     ) {
         let Some(since) = clients.connections[client].oldest_pending() else { return };
-        let failed = answer.starts_with(b"-");
-        match on_answer {
-            OnAnswer::Nothing | OnAnswer::Executed(_) => {}
-            OnAnswer::Watched => watched(client, answer, clients),
-            OnAnswer::Counted => counted(client, answer, clients),
-            OnAnswer::Together => read_whole(client, answer, clients),
-            OnAnswer::Locked(token) => self.locked(token, answer, clients),
-            OnAnswer::Undone => undone(answer, clients),
-            OnAnswer::Items => check_bounded(answer, clients),
-            OnAnswer::FieldSet => check_field(answer, clients),
-            OnAnswer::Journal(number) => journal_answered(number, answer, clients),
-            OnAnswer::LoggedIn(_) | OnAnswer::Published(_) | OnAnswer::EventsBegun if failed => {}
-            OnAnswer::LoggedIn(user) => clients.connections[client].user = user,
-            OnAnswer::Changes(request) => self.check_changes(client, request, answer, clients),
-            OnAnswer::Published(number) => subscribers::answered(client, number, answer, clients),
-            OnAnswer::EventsBegun => {
+        let failed = reply.starts_with(b"-");
+        match on_reply {
+            OnReply::Nothing | OnReply::Executed(_) => {}
+            OnReply::Watched => watched(client, reply, clients),
+            OnReply::Counted => counted(client, reply, clients),
+            OnReply::Together => read_whole(client, reply, clients),
+            OnReply::Locked(token) => self.locked(token, reply, clients),
+            OnReply::Undone => undone(reply, clients),
+            OnReply::Items => check_bounded(reply, clients),
+            OnReply::FieldSet => check_field(reply, clients),
+            OnReply::Journal(number) => journal_replied(number, reply, clients),
+            OnReply::LoggedIn(_) | OnReply::Published(_) | OnReply::EventsBegun if failed => {}
+            OnReply::LoggedIn(user) => clients.connections[client].user = user,
+            OnReply::Changes(request) => self.check_changes(client, request, reply, clients),
+            OnReply::Published(number) => subscribers::replied(client, number, reply, clients),
+            OnReply::EventsBegun => {
                 let flight = clients.flight(client);
                 clients.connections.heard.events_begun(flight);
             }
-            OnAnswer::ManyKeys => count_many_keys(answer, clients),
-            OnAnswer::Replicas => check_wait(client, since, answer, clients),
+            OnReply::ManyKeys => count_many_keys(reply, clients),
+            OnReply::Replicas => check_wait(client, since, reply, clients),
         }
     }
 }
@@ -168,7 +167,7 @@ impl Mixed {
 
     /// Connects a client if necessary. Returns whether it is connected.
     fn ensure_connected(&mut self, client: usize, clients: &mut Clients<'_>) -> bool {
-        let roams = clients.machines.chances.workload.chance(clients.options.workload.roaming, 100);
+        let roams = clients.machines.rngs.workload.chance(clients.options.workload.roaming, 100);
         let state = &clients.connections[client];
         if state.connected && !roams {
             return true;
@@ -177,7 +176,7 @@ impl Mixed {
         let was_read_only = std::mem::take(&mut clients.connections[client].was_read_only);
         clients.connections[client].read_only |= was_read_only;
         if roams || !clients.machines.nodes[node].takes_clients() {
-            node = clients.machines.chances.workload.index(clients.machines.nodes.len());
+            node = clients.machines.rngs.workload.index(clients.machines.nodes.len());
         }
         if !clients.machines.nodes[node].takes_clients() {
             return false;
@@ -194,7 +193,7 @@ impl Mixed {
             return;
         };
         if clients.open(client, node) {
-            for _ in 0..=clients.machines.chances.workload.up_to(2) {
+            for _ in 0..=clients.machines.rngs.workload.up_to(2) {
                 self.ask(client, clients);
             }
         }

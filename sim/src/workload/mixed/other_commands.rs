@@ -1,5 +1,5 @@
 //! Commands that the history does not record, such as WAIT and large values, and what happens with
-//! their answers.
+//! their replies.
 
 use driftless_core::resp::{Value, decode};
 
@@ -8,16 +8,16 @@ use crate::check::{Moment, OperationId};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
-use crate::queue::Time;
+use crate::hardware::queue::Time;
 use crate::workload::mixed::Mixed;
 use crate::workload::mixed::collections::use_collection;
 use crate::workload::mixed::scripts::wants_script;
 use crate::workload::mixed::transactions::send_transaction;
 use crate::workload::subscribers::publish;
 
-/// How to handle the answer to a command that the history does not record.
+/// How to handle the reply to a command that the history does not record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OnAnswer {
+pub(crate) enum OnReply {
     /// Nothing.
     Nothing,
     /// Check the number of replicas that have the client's writes.
@@ -44,11 +44,11 @@ pub(crate) enum OnAnswer {
     Locked(usize),
     /// Count it, if the script has passed its limit.
     Undone,
-    /// Check the number of items in the answer.
+    /// Check the number of items in the reply.
     Items,
     /// Check the deadline of a field that was just set.
     FieldSet,
-    /// Check the answer to the command on a journal that has this number.
+    /// Check the reply to the command on a journal that has this number.
     Journal(usize),
 }
 
@@ -59,9 +59,7 @@ impl Mixed {
             self.watch(client, clients);
             return true;
         }
-        if clients.options.workload.subscribers > 0
-            && clients.machines.chances.channels.chance(1, 4)
-        {
+        if clients.options.workload.subscribers > 0 && clients.machines.rngs.channels.chance(1, 4) {
             publish(client, clients);
             return true;
         }
@@ -70,12 +68,12 @@ impl Mixed {
             return true;
         }
         let collections = clients.options.workload.collections;
-        if collections > 0 && clients.machines.chances.collections.chance(collections, 100) {
+        if collections > 0 && clients.machines.rngs.collections.chance(collections, 100) {
             use_collection(client, clients);
             return true;
         }
         let waits = clients.options.workload.waits;
-        let asks = waits > 0 && clients.machines.chances.extras.chance(waits, 100);
+        let asks = waits > 0 && clients.machines.rngs.extras.chance(waits, 100);
         if asks {
             send_wait(client, clients);
             return true;
@@ -84,7 +82,7 @@ impl Mixed {
         // A user may lack the right to MULTI. The commands behind it would then run at once.
         let transacts = transactions > 0
             && clients.connections[client].user.is_none()
-            && clients.machines.chances.extras.chance(transactions, 100);
+            && clients.machines.rngs.extras.chance(transactions, 100);
         if transacts {
             send_transaction(client, clients);
         }
@@ -92,24 +90,24 @@ impl Mixed {
     }
 }
 
-/// Sends WAIT or WAITAOF. The timeout is shorter than the client's patience.
+/// Sends WAIT or WAITAOF. The timeout is shorter than the client's timeout.
 pub(crate) fn send_wait(client: usize, clients: &mut Clients<'_>) {
-    let chance = &mut clients.machines.chances.extras;
-    let replicas = chance.up_to(clients.options.factor as u64).to_string();
-    let longest = [5, 50, 500][chance.up_to(2) as usize];
-    let timeout = chance.between(1, longest).to_string();
+    let rng = &mut clients.machines.rngs.extras;
+    let replicas = rng.up_to(clients.options.factor as u64).to_string();
+    let longest = [5, 50, 500][rng.up_to(2) as usize];
+    let timeout = rng.between(1, longest).to_string();
     let replicas = replicas.as_bytes();
     let timeout = timeout.as_bytes();
-    let parts: &[&[u8]] = if chance.chance(1, 4) {
+    let parts: &[&[u8]] = if rng.chance(1, 4) {
         &[b"WAITAOF", b"1", replicas, timeout]
     } else {
         &[b"WAIT", replicas, timeout]
     };
-    clients.send_unrecorded(client, parts, OnAnswer::Replicas);
+    clients.send_unrecorded(client, parts, OnReply::Replicas);
 }
 
-pub(super) fn check_wait(client: usize, since: Time, answer: &[u8], clients: &mut Clients<'_>) {
-    let count = match decode(answer) {
+pub(super) fn check_wait(client: usize, since: Time, reply: &[u8], clients: &mut Clients<'_>) {
+    let count = match decode(reply) {
         Ok(Some((Value::Integer(count), _))) => count,
         Ok(Some((Value::Array(mut parts), _))) => match (parts.next(), parts.next()) {
             (Some(Value::Integer(_)), Some(Value::Integer(count))) => count,
@@ -120,20 +118,20 @@ pub(super) fn check_wait(client: usize, since: Time, answer: &[u8], clients: &mu
     let at = Moment(clients.machines.now);
     let since = Moment(since);
     if clients.checkers.waited(at, client as u32, since, count) {
-        clients.counts.coverage.reach(Situation::WaitAnswered);
+        clients.counts.coverage.reach(Situation::WaitReplied);
     }
 }
 
 /// Creates, changes or reads a large value.
 pub(super) fn send_large_value(client: usize, clients: &mut Clients<'_>) {
-    let most = clients.options.workload.large_bytes;
-    let chance = &mut clients.machines.chances.workload;
-    let name = format!("l{}", chance.up_to(1));
-    let byte = chance.up_to(most);
+    let max = clients.options.workload.large_bytes;
+    let rng = &mut clients.machines.rngs.workload;
+    let name = format!("l{}", rng.up_to(1));
+    let byte = rng.up_to(max);
     let offset = byte.to_string();
     let bit = (8 * byte).to_string();
-    let value = |part: u64| "v".repeat((most / part) as usize);
-    let words: &[&str] = match chance.up_to(9) {
+    let value = |part: u64| "v".repeat((max / part) as usize);
+    let words: &[&str] = match rng.up_to(9) {
         0 | 1 => &["SETRANGE", &name, &offset, "x"],
         2 => &["SETBIT", &name, &bit, "1"],
         3 | 4 => &["SET", &name, &value(2)],

@@ -3,13 +3,13 @@
 
 use driftless_core::ring::Ack;
 
-use crate::check::whole_answer::{self, KEYS, KeySet};
+use crate::check::whole_reply::{self, KEYS, KeySet};
 use crate::check::{Kind, Moment, OperationId, Reply};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, Purpose};
-use crate::connections::reply::Answer;
+use crate::connections::reply::Parsed;
 use crate::coverage::Situation;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 use crate::machines::findings::PERMANENT_PREFIX;
 use crate::workload::mixed::Mixed;
 use crate::workload::mixed::strings::ask_one;
@@ -20,11 +20,11 @@ const KEYSPACE: &[u8] = b"13";
 impl Mixed {
     /// Writes and counts permanent keys, without waiting in between.
     pub(super) fn use_permanent_keys(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.lease_ends;
-        let first = chance.up_to(KEYS - 3);
-        let writes = chance.chance(1, 2);
-        let later = first + chance.between(1, 2);
-        let what = chance.up_to(7);
+        let rng = &mut clients.machines.rngs.lease_ends;
+        let first = rng.up_to(KEYS - 3);
+        let writes = rng.chance(1, 2);
+        let later = first + rng.between(1, 2);
+        let what = rng.up_to(7);
         let names: Vec<String> =
             (first..first + 3).map(|key| format!("{PERMANENT_PREFIX}{key}")).collect();
         let some = KeySet(0b111 << first);
@@ -34,7 +34,7 @@ impl Mixed {
             let write = Purpose::Write(KeySet(1 << later));
             self.send_with_purpose(client, &[b"SET", name.as_bytes(), b"x"], write, clients);
         }
-        let known = self.whole_answer.written();
+        let known = self.whole_reply.written();
         let all = KeySet::ALL;
         let (name, keys): (&[u8], _) = match what {
             0 => (b"DBSIZE", all),
@@ -66,7 +66,7 @@ impl Mixed {
         clients: &mut Clients<'_>,
     ) {
         if let Purpose::Write(keys) = purpose {
-            self.whole_answer.tries(keys);
+            self.whole_reply.tries(keys);
         }
         clients.send_command(client, parts, (OperationId(0), 0), String::new());
         if let Some(pending) = clients.connections[client].pending.back_mut() {
@@ -74,12 +74,12 @@ impl Mixed {
         }
     }
 
-    /// Checks the answer to a command about permanent keys.
+    /// Checks the reply to a command about permanent keys.
     pub(crate) fn check_permanent_keys(
         &mut self,
         client: usize,
         pending: &Pending,
-        answer: &Answer,
+        response: &Parsed,
         clients: &mut Clients<'_>,
     ) {
         let Some(purpose) = pending.purpose else { return };
@@ -87,17 +87,17 @@ impl Mixed {
         let now = Moment(clients.machines.now);
         let lasts = clients.ack_of(client) != Ack::Local;
         let own = &mut clients.connections[client].permanent_keys;
-        let count = match (purpose, answer) {
-            (Purpose::Select(there), answer) => {
-                own.there = there && *answer == Answer::One(Reply::Ok);
+        let count = match (purpose, response) {
+            (Purpose::Select(there), response) => {
+                own.there = there && *response == Parsed::One(Reply::Ok);
                 return;
             }
-            (Purpose::Write(keys), Answer::One(Reply::Ok)) if own.there && lasts => {
+            (Purpose::Write(keys), Parsed::One(Reply::Ok)) if own.there && lasts => {
                 own.wrote = own.wrote.or(keys);
-                return self.whole_answer.acknowledged(keys, (sent, now));
+                return self.whole_reply.acknowledged(keys, (sent, now));
             }
-            (Purpose::Count(..), Answer::One(Reply::Integer(count))) => count.unsigned_abs(),
-            (Purpose::Count(..), Answer::Many(replies)) => {
+            (Purpose::Count(..), Parsed::One(Reply::Integer(count))) => count.unsigned_abs(),
+            (Purpose::Count(..), Parsed::Many(replies)) => {
                 replies.iter().filter(|reply| **reply != Reply::Nil).count() as u64
             }
             _ => return,
@@ -106,12 +106,12 @@ impl Mixed {
         // Answers keep the order of commands: what the client has written by now came before this
         // count.
         let before = known.or(own.wrote);
-        if self.whole_answer.judge(keys, before, count).is_none() {
+        if self.whole_reply.judge(keys, before, count).is_none() {
             return;
         }
-        let kept = self.whole_answer.kept(PERMANENT_PREFIX, sent, clients.checkers.losses());
-        match self.whole_answer.judge(keys, before.and(kept), count) {
-            Some(what) => clients.report_violation(whole_answer::NAME, what),
+        let kept = self.whole_reply.kept(PERMANENT_PREFIX, sent, clients.checkers.losses());
+        match self.whole_reply.judge(keys, before.and(kept), count) {
+            Some(what) => clients.report_violation(whole_reply::NAME, what),
             None => Excuse::LostWrite.count(),
         }
     }
@@ -120,20 +120,17 @@ impl Mixed {
 /// Decides whether the next command of a client is about permanent keys.
 pub(super) fn wants_permanent_keys(client: usize, clients: &mut Clients<'_>) -> bool {
     let state = &clients.connections[client];
-    // In cluster mode, and with stale reads, an answer may cover only some of the keys.
+    // In cluster mode, and with stale reads, a reply may cover only some of the keys.
     let sees_all = !state.read_only && !state.in_cluster_mode;
     let permanent_keys = clients.options.workload.permanent_keys;
-    sees_all
-        && permanent_keys > 0
-        && clients.machines.chances.lease_ends.chance(permanent_keys, 100)
+    sees_all && permanent_keys > 0 && clients.machines.rngs.lease_ends.chance(permanent_keys, 100)
 }
 
 /// Writes one of several keys that it is about to read, but not the first.
 pub(super) fn write_one_of(client: usize, names: &[String], clients: &mut Clients<'_>) {
-    if clients.options.workload.permanent_keys > 0
-        && clients.machines.chances.lease_ends.chance(1, 2)
+    if clients.options.workload.permanent_keys > 0 && clients.machines.rngs.lease_ends.chance(1, 2)
     {
-        let later = clients.machines.chances.lease_ends.between(1, names.len() as u64 - 1) as usize;
+        let later = clients.machines.rngs.lease_ends.between(1, names.len() as u64 - 1) as usize;
         clients.counts.coverage.reach(Situation::OneKeyInDoubt);
         ask_one(client, Kind::Set, &names[later], true, 0, clients);
     }

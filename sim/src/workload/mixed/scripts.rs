@@ -5,9 +5,9 @@ use crate::check::whole_transaction::KEYS;
 use crate::check::{OperationId, one_holder};
 use crate::connections::Clients;
 use crate::coverage::Situation;
-use crate::queue::MS;
+use crate::hardware::queue::MS;
 use crate::workload::mixed::Mixed;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::other_commands::OnReply;
 use crate::workload::mixed::transactions::is_counting;
 
 /// Runs a command on the declared key, and then idles. So it may end in a later turn.
@@ -30,7 +30,7 @@ const READ_TOGETHER: &str = "local first = redis.call('GET', KEYS[1])
     for i = 1, tonumber(ARGV[1]) do end
     return {first, redis.call('GET', '{t}1'), redis.call('GET', '{t}2')}";
 /// Rounds of an idle loop that stay within the limit of steps.
-const MOST_IDLE: u64 = 3_000;
+const MAX_IDLE: u64 = 3_000;
 const LOCKS: [&str; 2] = ["lock0", "lock1"];
 
 impl Mixed {
@@ -41,51 +41,51 @@ impl Mixed {
         let sha = sha1_smol::Sha1::from(TOGETHER).digest().to_string();
         // A user may lack the right to MULTI, and EXEC would forget a watched key.
         let may_queue = clients.connections[client].user.is_none() && !is_counting(client, clients);
-        let (words, on_answer): (&[&str], _) = match clients.machines.chances.scripts.up_to(39) {
+        let (words, on_reply): (&[&str], _) = match clients.machines.rngs.scripts.up_to(39) {
             0..16 => return self.use_lock(client, clients),
-            16..20 => (&["EVALSHA", &sha, "1", first, &idle], OnAnswer::Nothing),
-            20..23 => (&["EVAL", TOGETHER, "1", first, &idle], OnAnswer::Nothing),
-            23 => (&["EVAL", TOGETHER, "1", first, "1e18"], OnAnswer::Undone),
-            24 => (&["SCRIPT", "FLUSH"], OnAnswer::Nothing),
-            25 => (&["SCRIPT", "LOAD", TOGETHER], OnAnswer::Nothing),
-            26 => (&["SCRIPT", "KILL"], OnAnswer::Nothing),
+            16..20 => (&["EVALSHA", &sha, "1", first, &idle], OnReply::Nothing),
+            20..23 => (&["EVAL", TOGETHER, "1", first, &idle], OnReply::Nothing),
+            23 => (&["EVAL", TOGETHER, "1", first, "1e18"], OnReply::Undone),
+            24 => (&["SCRIPT", "FLUSH"], OnReply::Nothing),
+            25 => (&["SCRIPT", "LOAD", TOGETHER], OnReply::Nothing),
+            26 => (&["SCRIPT", "KILL"], OnReply::Nothing),
             27..30 if may_queue => {
                 for words in [&["MULTI"][..], &["EVAL", TOGETHER, "1", first, &idle]] {
-                    send_texts(client, words, OnAnswer::Nothing, clients);
+                    send_texts(client, words, OnReply::Nothing, clients);
                 }
                 send_texts(
                     client,
                     &["EVALSHA", &sha, "1", first, &idle],
-                    OnAnswer::Nothing,
+                    OnReply::Nothing,
                     clients,
                 );
-                (&["EXEC"], OnAnswer::Nothing)
+                (&["EXEC"], OnReply::Nothing)
             }
-            27..34 => (&["EVAL_RO", READ_TOGETHER, "1", first, &idle], OnAnswer::Together),
-            _ => (&["MGET", first, KEYS[1], KEYS[2]], OnAnswer::Together),
+            27..34 => (&["EVAL_RO", READ_TOGETHER, "1", first, &idle], OnReply::Together),
+            _ => (&["MGET", first, KEYS[1], KEYS[2]], OnReply::Together),
         };
-        send_texts(client, words, on_answer, clients);
+        send_texts(client, words, on_reply, clients);
     }
 
     /// Tries to take a lock, or frees it with the token of its latest holder.
     fn use_lock(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.scripts;
-        let lock = chance.up_to(1) as usize;
-        let millis = [300, 5_000][chance.up_to(1) as usize];
-        if let Some(token) = self.locks.holder(lock).filter(|_| chance.chance(1, 3)) {
+        let rng = &mut clients.machines.rngs.scripts;
+        let lock = rng.up_to(1) as usize;
+        let millis = [300, 5_000][rng.up_to(1) as usize];
+        if let Some(token) = self.locks.holder(lock).filter(|_| rng.chance(1, 3)) {
             self.locks.freed(token);
             let words = ["EVAL", FREE, "1", LOCKS[lock], &token.to_string()];
-            return send_texts(client, &words, OnAnswer::Nothing, clients);
+            return send_texts(client, &words, OnReply::Nothing, clients);
         }
         let token = self.locks.asked(lock, clients.machines.now, millis * MS, era(lock, clients));
         let [value, millis, idle] = [token.to_string(), millis.to_string(), idle(clients)];
         let words = ["EVAL", TAKE, "1", LOCKS[lock], &value, &millis, &idle];
-        send_texts(client, &words, OnAnswer::Locked(token), clients);
+        send_texts(client, &words, OnReply::Locked(token), clients);
     }
 
-    /// The answer to a client that has tried to take a lock.
-    pub(super) fn locked(&mut self, token: usize, answer: &[u8], clients: &mut Clients<'_>) {
-        if answer != b":1\r\n" {
+    /// The reply to a client that has tried to take a lock.
+    pub(super) fn locked(&mut self, token: usize, reply: &[u8], clients: &mut Clients<'_>) {
+        if reply != b":1\r\n" {
             return;
         }
         match self.locks.granted(
@@ -102,7 +102,7 @@ impl Mixed {
 /// Whether the next command is a script, or within one.
 pub(super) fn wants_script(clients: &mut Clients<'_>) -> bool {
     let share = clients.options.workload.scripts;
-    share > 0 && !clients.machines.settling && clients.machines.chances.scripts.chance(share, 100)
+    share > 0 && !clients.machines.settling && clients.machines.rngs.scripts.chance(share, 100)
 }
 
 /// Sends a command whose first argument is its key within a script.
@@ -121,9 +121,9 @@ pub(crate) fn send_in_script(
     clients.connections[client].pending.back_mut().expect("it was just sent").partition = partition;
 }
 
-/// The answer to a script that writes and then loops without end.
-pub(super) fn undone(answer: &[u8], clients: &mut Clients<'_>) {
-    if answer.starts_with(b"-ERR the script took more than") {
+/// The reply to a script that writes and then loops without end.
+pub(super) fn undone(reply: &[u8], clients: &mut Clients<'_>) {
+    if reply.starts_with(b"-ERR the script took more than") {
         clients.counts.coverage.reach(Situation::ScriptUndone);
     }
 }
@@ -141,16 +141,16 @@ fn era(lock: usize, clients: &Clients<'_>) -> u64 {
 
 /// The rounds of an idle loop: none in half of the scripts.
 pub(super) fn idle(clients: &mut Clients<'_>) -> String {
-    let chance = &mut clients.machines.chances.scripts;
-    (chance.up_to(1) * chance.up_to(MOST_IDLE)).to_string()
+    let rng = &mut clients.machines.rngs.scripts;
+    (rng.up_to(1) * rng.up_to(MAX_IDLE)).to_string()
 }
 
 pub(super) fn send_texts(
     client: usize,
     words: &[&str],
-    on_answer: OnAnswer,
+    on_reply: OnReply,
     clients: &mut Clients<'_>,
 ) {
     let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    clients.send_unrecorded(client, &parts, on_answer);
+    clients.send_unrecorded(client, &parts, on_reply);
 }

@@ -18,23 +18,22 @@ impl Mixed {
             return;
         }
         let workload = &clients.options.workload;
-        let chance = &mut clients.machines.chances.workload;
-        if workload.users > 0 && chance.chance(workload.users, 100) {
+        let rng = &mut clients.machines.rngs.workload;
+        if workload.users > 0 && rng.chance(workload.users, 100) {
             return send_user_command(client, clients);
         }
-        if clients.options.may(Fault::MemoryCorruption) && chance.chance(1, 20) {
+        if clients.options.may(Fault::MemoryCorruption) && rng.chance(1, 20) {
             // These keys are written once and never read: wrong values of them do not disturb the
             // history.
             let name = format!("{CORRUPTIBLE}{}", clients.connections.tokens);
             return ask_one(client, Kind::Set, &name, true, 0, clients);
         }
-        if workload.large_bytes > 0 && chance.chance(1, 20) {
+        if workload.large_bytes > 0 && rng.chance(1, 20) {
             return send_large_value(client, clients);
         }
         if workload.mixed_commands {
             // The history could not explain a key that FLUSHALL or an eviction removes.
-            let words: &[&[u8]] =
-                if chance.chance(1, 2) { &[b"INCR", b"n"] } else { &[b"GET", b"n"] };
+            let words: &[&[u8]] = if rng.chance(1, 2) { &[b"INCR", b"n"] } else { &[b"GET", b"n"] };
             return clients.send_command(client, words, (OperationId(0), 0), String::new());
         }
         if wants_journal(clients) {
@@ -44,19 +43,19 @@ impl Mixed {
             return self.use_permanent_keys(client, clients);
         }
         let workload = &clients.options.workload;
-        let chance = &mut clients.machines.chances.workload;
-        let key = chance.up_to(workload.keys - 1);
-        let reading = chance.chance(workload.reads, 100);
+        let rng = &mut clients.machines.rngs.workload;
+        let key = rng.up_to(workload.keys - 1);
+        let reading = rng.chance(workload.reads, 100);
         let multi = workload.multi;
         let expiring = workload.expiring;
-        if chance.chance(multi, 100) {
+        if rng.chance(multi, 100) {
             return ask_many(client, key, reading, clients);
         }
-        let dice = chance.up_to(99);
-        if chance.chance(expiring, 100) {
+        let dice = rng.up_to(99);
+        if rng.chance(expiring, 100) {
             let name = format!("e{key}");
-            let longest = [200, 400, 4_000, 60_000, 3_600_000][chance.up_to(4) as usize];
-            let milliseconds = chance.between(20, longest) as i64;
+            let longest = [200, 400, 4_000, 60_000, 3_600_000][rng.up_to(4) as usize];
+            let milliseconds = rng.between(20, longest) as i64;
             return match (reading, dice) {
                 (true, _) => ask_one(client, Kind::Get, &name, false, 0, clients),
                 (_, 0..35) => {
@@ -67,7 +66,7 @@ impl Mixed {
                 _ => ask_one(client, Kind::Set, &name, true, 0, clients),
             };
         }
-        let counting = chance.chance(1, 4);
+        let counting = rng.chance(1, 4);
         let name = format!("{}{key}", if counting { 'c' } else { 's' });
         match (reading, counting, dice) {
             (true, ..) => ask_one(client, Kind::Get, &name, false, 0, clients),
@@ -151,7 +150,7 @@ pub(super) fn value(clients: &mut Clients<'_>) -> Vec<u8> {
     let mut value = clients.machines.pool.take();
     value.extend_from_slice(&token(clients.connections.tokens));
     clients.connections.tokens += 1;
-    let more = clients.machines.chances.workload.up_to(clients.options.workload.value_bytes);
+    let more = clients.machines.rngs.workload.up_to(clients.options.workload.value_bytes);
     value.resize(value.len() + more as usize, b'x');
     value
 }

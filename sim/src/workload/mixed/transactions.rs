@@ -5,9 +5,9 @@ use driftless_core::resp::{Value, decode};
 use crate::check::whole_transaction::{self, KEYS};
 use crate::check::{Call, Kind, Reply};
 use crate::connections::Clients;
-use crate::connections::reply::Answer;
+use crate::connections::reply::Parsed;
 use crate::coverage::Situation;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::other_commands::OnReply;
 use crate::workload::mixed::strings::{ask_one, value};
 
 /// Begins to count, or writes or reads several keys together.
@@ -16,8 +16,8 @@ pub(super) fn send_transaction(client: usize, clients: &mut Clients<'_>) {
         // EXEC would forget the watched key.
         return;
     }
-    let counter = clients.machines.chances.extras.up_to(1);
-    let what = clients.machines.chances.extras.up_to(9);
+    let counter = clients.machines.rngs.extras.up_to(1);
+    let what = clients.machines.rngs.extras.up_to(9);
     match what {
         0..5 => watch_counter(client, format!("n{counter}"), clients),
         5..8 => write_together(client, clients),
@@ -25,12 +25,12 @@ pub(super) fn send_transaction(client: usize, clients: &mut Clients<'_>) {
     }
 }
 
-/// Reads a counter that the client watches. The answer decides the next step.
+/// Reads a counter that the client watches. The reply decides the next step.
 fn watch_counter(client: usize, name: String, clients: &mut Clients<'_>) {
-    clients.send_unrecorded(client, &[b"WATCH", name.as_bytes()], OnAnswer::Watched);
+    clients.send_unrecorded(client, &[b"WATCH", name.as_bytes()], OnReply::Watched);
     ask_one(client, Kind::Get, &name, false, 0, clients);
     let pending = clients.connections[client].pending.back_mut();
-    pending.expect("it was just sent").tag = Box::new(OnAnswer::Counted);
+    pending.expect("it was just sent").tag = Box::new(OnReply::Counted);
     clients.connections[client].transaction.counter = Some(name);
 }
 
@@ -39,16 +39,16 @@ pub(super) fn is_counting(client: usize, clients: &Clients<'_>) -> bool {
     clients.connections[client].transaction.counter.is_some()
 }
 
-/// The client watches the counter, unless the answer is an error.
-pub(super) fn watched(client: usize, answer: &[u8], clients: &mut Clients<'_>) {
-    if answer.starts_with(b"-") {
+/// The client watches the counter, unless the reply is an error.
+pub(super) fn watched(client: usize, reply: &[u8], clients: &mut Clients<'_>) {
+    if reply.starts_with(b"-") {
         clients.connections[client].transaction.counter = None;
     }
 }
 
 /// The client knows the counter, and sets it to the next number if no other client has.
-pub(super) fn counted(client: usize, answer: &[u8], clients: &mut Clients<'_>) {
-    let number = match decode(answer) {
+pub(super) fn counted(client: usize, reply: &[u8], clients: &mut Clients<'_>) {
+    let number = match decode(reply) {
         Ok(Some((Value::Null, _))) => Some(0),
         Ok(Some((Value::Bulk(text), _))) => {
             std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok())
@@ -68,19 +68,19 @@ pub(super) fn counted(client: usize, answer: &[u8], clients: &mut Clients<'_>) {
     let first = clients.invoke(client, &call);
     clients.send_command(client, &[b"EXEC"], (first, 1), String::new());
     let pending = clients.connections[client].pending.back_mut();
-    pending.expect("it was just sent").tag = Box::new(OnAnswer::Executed(sum));
+    pending.expect("it was just sent").tag = Box::new(OnReply::Executed(sum));
 }
 
-/// The answer to EXEC as that of INCR: the new number, or a refusal if another client was
+/// The reply to EXEC as that of INCR: the new number, or a refusal if another client was
 /// faster.
-pub(crate) fn outcome_of_exec(sum: i64, answer: Answer, clients: &mut Clients<'_>) -> Answer {
-    match answer {
-        Answer::Many(replies) if replies == [Reply::Ok] => Answer::One(Reply::Integer(sum)),
-        Answer::Many(_) | Answer::One(Reply::Nil) => {
+pub(crate) fn outcome_of_exec(sum: i64, reply: Parsed, clients: &mut Clients<'_>) -> Parsed {
+    match reply {
+        Parsed::Many(replies) if replies == [Reply::Ok] => Parsed::One(Reply::Integer(sum)),
+        Parsed::Many(_) | Parsed::One(Reply::Nil) => {
             clients.counts.coverage.reach(Situation::WatchedKeyChanged);
-            Answer::One(Reply::Refused)
+            Parsed::One(Reply::Refused)
         }
-        other @ Answer::One(_) => other,
+        other @ Parsed::One(_) => other,
     }
 }
 
@@ -97,18 +97,18 @@ fn write_together(client: usize, clients: &mut Clients<'_>) {
 fn read_together(client: usize, at_once: bool, clients: &mut Clients<'_>) {
     let [a, b, c] = KEYS.map(str::as_bytes);
     if at_once {
-        return clients.send_unrecorded(client, &[b"MGET", a, b, c], OnAnswer::Together);
+        return clients.send_unrecorded(client, &[b"MGET", a, b, c], OnReply::Together);
     }
     clients.send_untagged(client, &[b"MULTI"]);
     for name in [a, b, c] {
         clients.send_untagged(client, &[b"GET", name]);
     }
-    clients.send_unrecorded(client, &[b"EXEC"], OnAnswer::Together);
+    clients.send_unrecorded(client, &[b"EXEC"], OnReply::Together);
 }
 
 /// A client has read the keys that are written together.
-pub(super) fn read_whole(client: usize, answer: &[u8], clients: &mut Clients<'_>) {
-    if let Some(what) = whole_transaction::judge(answer) {
+pub(super) fn read_whole(client: usize, reply: &[u8], clients: &mut Clients<'_>) {
+    if let Some(what) = whole_transaction::judge(reply) {
         clients.report_violation(whole_transaction::NAME, format!("client {client}: {what}"));
     }
 }

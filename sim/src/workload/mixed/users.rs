@@ -5,34 +5,34 @@ use crate::check::acl_enforced::CarriedOut;
 use crate::connections::Clients;
 use crate::connections::client::Pending;
 use crate::connections::commands::UsersInForce;
-use crate::workload::eventual::EventualAnswer;
+use crate::workload::eventual::EventualReply;
 use crate::workload::mixed::collections::use_collection;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::other_commands::OnReply;
 use crate::workload::mixed::transactions::is_counting;
 
 /// Creates, changes or removes a user, or logs in as one.
 pub(super) fn send_user_command(client: usize, clients: &mut Clients<'_>) {
-    let chance = &mut clients.machines.chances.workload;
-    let number = chance.up_to(2) as u8;
+    let rng = &mut clients.machines.rngs.workload;
+    let number = rng.up_to(2) as u8;
     let user = name_of(number);
-    let password = format!("p{}", chance.up_to(1));
+    let password = format!("p{}", rng.up_to(1));
     let added = format!(">{password}");
     let removed = format!("<{password}");
-    let (words, on_answer): (&[&str], _) = match chance.up_to(9) {
-        0 | 1 => (&["ACL", "SETUSER", &user, "on", &added, "~*", "+@all"], OnAnswer::Nothing),
-        2 => (&["ACL", "SETUSER", &user, &removed, "-@write"], OnAnswer::Nothing),
-        3 => (&["ACL", "SETUSER", &user, "off", "resetpass"], OnAnswer::Nothing),
-        4 => (&["ACL", "DELUSER", &user], OnAnswer::Nothing),
-        5 => (&["ACL", "USERS"], OnAnswer::Nothing),
-        6 => (&["RESET"], OnAnswer::LoggedIn(None)),
-        _ => (&["AUTH", &user, &password], OnAnswer::LoggedIn(Some(number))),
+    let (words, on_reply): (&[&str], _) = match rng.up_to(9) {
+        0 | 1 => (&["ACL", "SETUSER", &user, "on", &added, "~*", "+@all"], OnReply::Nothing),
+        2 => (&["ACL", "SETUSER", &user, &removed, "-@write"], OnReply::Nothing),
+        3 => (&["ACL", "SETUSER", &user, "off", "resetpass"], OnReply::Nothing),
+        4 => (&["ACL", "DELUSER", &user], OnReply::Nothing),
+        5 => (&["ACL", "USERS"], OnReply::Nothing),
+        6 => (&["RESET"], OnReply::LoggedIn(None)),
+        _ => (&["AUTH", &user, &password], OnReply::LoggedIn(Some(number))),
     };
     if words == ["RESET"] && is_counting(client, clients) {
         // The server would forget the watched key.
         return;
     }
     let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-    clients.send_unrecorded(client, &parts, on_answer);
+    clients.send_unrecorded(client, &parts, on_reply);
     if words == ["RESET"] {
         clients.choose_ack(client);
     }
@@ -51,7 +51,7 @@ pub(crate) fn check_permissions(
     clients: &mut Clients<'_>,
 ) {
     let writes = match (command.tag(), command.operations) {
-        (Some(EventualAnswer::Known { writes, .. }), _) => writes,
+        (Some(EventualReply::Known { writes, .. }), _) => writes,
         (_, (_, 0)) => return,
         (_, (first, _)) => !clients.checkers.history().operation(first).kind.is_read(),
     };

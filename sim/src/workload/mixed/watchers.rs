@@ -11,9 +11,9 @@ use crate::check::{Moment, OperationId};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
-use crate::excuse::Excuse;
+use crate::coverage::excuse::Excuse;
 use crate::workload::mixed::Mixed;
-use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::other_commands::OnReply;
 use crate::workload::mixed::scripts::{send_in_script, wants_script};
 
 /// By partition, the version after which a client continues; `None`: from now on.
@@ -46,15 +46,15 @@ impl Mixed {
 
     /// A watching client changes keys, or asks for changes.
     pub(super) fn watch(&mut self, client: usize, clients: &mut Clients<'_>) {
-        if clients.machines.chances.extras.chance(2, 5) {
+        if clients.machines.rngs.extras.chance(2, 5) {
             return change_many_keys(client, clients);
         }
         let first = clients.machines.partitioning().first().0;
         let end = clients.machines.partitioning().end().0;
-        let chance = &mut clients.machines.chances.extras;
-        let partition = PartitionId(chance.between(first.into(), u64::from(end) - 1) as u32);
-        let count = chance.between(1, 8) as usize;
-        let tag = (clients.options.workload.goes_on && chance.chance(1, 4)).then_some("{w1}");
+        let rng = &mut clients.machines.rngs.extras;
+        let partition = PartitionId(rng.between(first.into(), u64::from(end) - 1) as u32);
+        let count = rng.between(1, 8) as usize;
+        let tag = (clients.options.workload.goes_on && rng.chance(1, 4)).then_some("{w1}");
         let watch = self.watches[client].as_ref();
         let after = watch.and_then(|watch| *watch.0.get(&partition)?);
         let last = clients.checkers.watched_changes().last(partition);
@@ -65,16 +65,16 @@ impl Mixed {
         clients.send_unrecorded(
             client,
             &parts,
-            OnAnswer::Changes(ChangesRequest { partition, after, count, tag, last }),
+            OnReply::Changes(ChangesRequest { partition, after, count, tag, last }),
         );
     }
 
-    /// Checks the answer to a request for changes.
+    /// Checks the reply to a request for changes.
     pub(super) fn check_changes(
         &mut self,
         client: usize,
         request: ChangesRequest,
-        answer: &[u8],
+        response: &[u8],
         clients: &mut Clients<'_>,
     ) {
         let partition = request.partition;
@@ -83,7 +83,7 @@ impl Mixed {
             self.watches[client].as_ref().and_then(|it| it.1.get(&(partition, request.after?)));
         let is_forked =
             clients.checkers.losses().has_forked_since(partition, *origin.unwrap_or(&sent));
-        let next = match clients.checkers.watched_changes().check_reply(&request, answer) {
+        let next = match clients.checkers.watched_changes().check_reply(&request, response) {
             // The reported changes may be lost, and others may have taken their place.
             Err(_) if Excuse::LostWrite.count_if(is_forked) => None,
             Err(what) => {
@@ -96,7 +96,7 @@ impl Mixed {
                 Some(reply.next)
             }
             // The server has dropped the following changes: it starts again from now.
-            Ok(None) if answer.starts_with(b"-GONE") => None,
+            Ok(None) if response.starts_with(b"-GONE") => None,
             Ok(None) => request.after,
         };
         if let Some(watch) = &mut self.watches[client] {
@@ -111,15 +111,15 @@ impl Mixed {
 /// Sends one write, which usually changes several keys.
 fn change_many_keys(client: usize, clients: &mut Clients<'_>) {
     let clears_all = clients.options.workload.watchers == clients.options.workload.clients;
-    let chance = &mut clients.machines.chances.extras;
-    let tag = chance.up_to(2);
+    let rng = &mut clients.machines.rngs.extras;
+    let tag = rng.up_to(2);
     let name = |number: u64| format!("{{w{tag}}}{number}");
     let names: Vec<_> = (0..5).map(name).collect();
-    let first = chance.up_to(2) as usize;
+    let first = rng.up_to(2) as usize;
     let [one, two, three] = [&names[first], &names[first + 1], &names[first + 2]];
-    let value = format!("v{}", chance.up_to(1 << 30));
-    let span = chance.between(10, 2_000).to_string();
-    let words: &[&str] = match chance.up_to(11) {
+    let value = format!("v{}", rng.up_to(1 << 30));
+    let span = rng.between(10, 2_000).to_string();
+    let words: &[&str] = match rng.up_to(11) {
         0..=3 => &["MSET", one, &value, two, &value, three, &value],
         4 => &["MSETNX", one, &value, two, &value],
         5 | 6 => &["DEL", one, two, three],
@@ -134,13 +134,13 @@ fn change_many_keys(client: usize, clients: &mut Clients<'_>) {
     if parts.len() > 1 && wants_script(clients) {
         return send_in_script(client, &parts, (OperationId(0), 0), clients);
     }
-    clients.send_unrecorded(client, &parts, OnAnswer::ManyKeys);
+    clients.send_unrecorded(client, &parts, OnReply::ManyKeys);
 }
 
-/// The answer to a write of [`change_many_keys`].
-pub(super) fn count_many_keys(answer: &[u8], clients: &mut Clients<'_>) {
+/// The reply to a write of [`change_many_keys`].
+pub(super) fn count_many_keys(reply: &[u8], clients: &mut Clients<'_>) {
     // `+OK`, or the number of removed keys.
-    if matches!(answer, [b'+', ..] | [b':', b'2'..=b'9', ..]) {
+    if matches!(reply, [b'+', ..] | [b':', b'2'..=b'9', ..]) {
         clients.counts.coverage.reach(Situation::ManyKeysChanged);
     }
 }

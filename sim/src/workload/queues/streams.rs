@@ -5,7 +5,7 @@ use crate::check::delivered::{self, Delivered, STREAM};
 use crate::check::losses::{Flight, Losses};
 use crate::connections::Clients;
 use crate::coverage::Situation;
-use crate::workload::queues::{QueueAnswer, Queues};
+use crate::workload::queues::{QueueReply, Queues};
 
 /// A stream that does not exist until the end. One worker waits for it all the time.
 pub(crate) const LAST: &str = "{s}last";
@@ -33,9 +33,9 @@ impl Line {
             Self::Reply { number, bytes, flight, is_void } => {
                 *is_void = *is_void || losses.excuses(STREAM, *flight);
                 if !*is_void {
-                    return checker.answered(*number, bytes);
+                    return checker.replied(*number, bytes);
                 }
-                checker.answered_in_vain(*number, bytes);
+                checker.replied_in_vain(*number, bytes);
             }
         }
         Ok(())
@@ -60,15 +60,15 @@ impl Queues {
     pub(super) fn use_stream(&mut self, client: usize, clients: &mut Clients<'_>) {
         if clients.connections.clients.iter().rposition(|client| client.works) == Some(client) {
             let parts = ["XREAD", "BLOCK", "0", "STREAMS", LAST, "0"].map(str::as_bytes);
-            return clients.send_unrecorded(client, &parts, QueueAnswer::Woken);
+            return clients.send_unrecorded(client, &parts, QueueReply::Woken);
         }
         self.forget_lost_entries(clients);
-        let chance = &mut clients.machines.chances.queues;
+        let rng = &mut clients.machines.rngs.queues;
         let known = &self.delivered;
-        let count = chance.between(1, 5);
-        let block = [2, 50, 1_000][chance.up_to(2) as usize];
+        let count = rng.between(1, 5);
+        let block = [2, 50, 1_000][rng.up_to(2) as usize];
         let group = format!("XREADGROUP GROUP g c{client} COUNT {count}");
-        let line = match (chance.up_to(11), known.pending().next_back()) {
+        let line = match (rng.up_to(11), known.pending().next_back()) {
             _ if !known.has_group() => format!("XGROUP CREATE {STREAM} g 0 MKSTREAM"),
             (0..=3, Some(id)) => format!("XACK {STREAM} g {id}"),
             (4 | 5, _) => format!("{group} BLOCK {block} STREAMS {STREAM} >"),
@@ -82,34 +82,34 @@ impl Queues {
 
     pub(crate) fn send_to_stream(&mut self, client: usize, line: &str, clients: &mut Clients<'_>) {
         let words: Vec<&str> = line.split(' ').collect();
-        let on_answer = self.on_stream_answer(&words);
+        let on_reply = self.on_stream_reply(&words);
         let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        clients.send_unrecorded(client, &parts, on_answer);
+        clients.send_unrecorded(client, &parts, on_reply);
     }
 
     /// Tells the checker of a command that is about to be sent.
-    pub(crate) fn on_stream_answer(&mut self, words: &[&str]) -> QueueAnswer {
-        let Some(number) = self.delivered.sent(words) else { return QueueAnswer::Nothing };
+    pub(crate) fn on_stream_reply(&mut self, words: &[&str]) -> QueueReply {
+        let Some(number) = self.delivered.sent(words) else { return QueueReply::Nothing };
         self.transcript.lines.push(Line::Command(words.iter().map(ToString::to_string).collect()));
-        QueueAnswer::Stream(number)
+        QueueReply::Stream(number)
     }
 
-    /// The answer to a command on the stream leaves a node.
+    /// The reply to a command on the stream leaves a node.
     pub(super) fn check_delivery(
         &mut self,
         client: usize,
         number: usize,
-        answer: &[u8],
+        reply: &[u8],
         clients: &mut Clients<'_>,
     ) {
         self.forget_lost_entries(clients);
-        let bytes = answer.to_vec();
+        let bytes = reply.to_vec();
         let flight = clients.flight(client);
         let mut line = Line::Reply { number, bytes, flight, is_void: false };
         let verdict = line.tell(&mut self.delivered, clients.checkers.losses());
         self.transcript.lines.push(line);
         match verdict {
-            Ok(()) if answer == b":1\r\n" => {
+            Ok(()) if reply == b":1\r\n" => {
                 clients.counts.coverage.reach(Situation::EntryAcknowledged);
             }
             Ok(()) => {}

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use driftless_core::resp::{Value, decode};
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use super::queries::{NAMES, Question};
 use super::{About, pick, words};
 use crate::check::model::search::meanings::EXPRESSIONS;
 use crate::check::model::search::vectors::Shape;
 use crate::generate::Command;
-use crate::machines::chances::Indices as _;
-use crate::queue::MS;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 
 const REDUCERS: [&str; 12] = [
     "COUNT 0",
@@ -48,7 +48,7 @@ pub(super) struct Cursor {
     idle_ms: u64,
     /// The monotonic time at which its last command was sent, and where that was answered.
     sent: u64,
-    answered: Visit,
+    replied: Visit,
     /// The earliest time at which it may end by itself.
     lasts_until: u64,
     is_gone: bool,
@@ -67,26 +67,26 @@ impl Aggregates {
         &mut self,
         (client, now): (usize, Visit),
         (index, shape): (usize, Shape),
-        chance: &mut Chance,
+        rng: &mut Rng,
     ) -> Option<(About, Command)> {
-        let again = || self.ended.filter(|_| chance.chance(1, 12));
+        let again = || self.ended.filter(|_| rng.chance(1, 12));
         if let Some(mut cursor) = self.open.remove(&client).or_else(again) {
-            let Cursor { index, id, idle_ms, sent, answered, .. } = cursor;
-            cursor.is_gone |= now.run != answered.run || now.mono > answered.mono + idle_ms * MS;
+            let Cursor { index, id, idle_ms, sent, replied, .. } = cursor;
+            cursor.is_gone |= now.run != replied.run || now.mono > replied.mono + idle_ms * MS;
             cursor.lasts_until = sent + idle_ms * MS;
             cursor.sent = now.mono;
-            let action = if chance.chance(1, 12) { "DEL" } else { "READ" };
+            let action = if rng.chance(1, 12) { "DEL" } else { "READ" };
             let mut line = format!("FT.CURSOR {action} {} {id}", NAMES[index]);
-            if action == "READ" && chance.chance(1, 4) {
-                cursor.rows = 1 + chance.index(3);
+            if action == "READ" && rng.chance(1, 4) {
+                cursor.rows = 1 + rng.index(3);
                 line = format!("{line} COUNT {}", cursor.rows);
             }
             return Some((About(index, Some(cursor)), words(&line)));
         }
-        let index = if chance.chance(1, 4) { NAMES.len() - 1 } else { index };
-        let command = match chance.index(20) {
+        let index = if rng.chance(1, 4) { NAMES.len() - 1 } else { index };
+        let command = match rng.index(20) {
             0 => words(&format!("FT.TAGVALS {} t", NAMES[index])),
-            1..9 => aggregate(NAMES[index], shape, chance),
+            1..9 => aggregate(NAMES[index], shape, rng),
             _ => return None,
         };
         let option = |name: &str| {
@@ -99,7 +99,7 @@ impl Aggregates {
             rows: option("COUNT").unwrap_or(0) as usize,
             idle_ms: option("MAXIDLE").unwrap_or(300_000),
             sent: now.mono,
-            answered: now,
+            replied: now,
             lasts_until: u64::MAX,
             is_gone: false,
         };
@@ -135,58 +135,55 @@ impl Aggregates {
                 return Err("a page has another number of rows than COUNT");
             }
             if id != 0 {
-                self.open.insert(client, Cursor { id, answered: now, ..cursor });
+                self.open.insert(client, Cursor { id, replied: now, ..cursor });
                 return Ok(());
             }
         }
         // A refusal by another node leaves it open at its own.
-        if cursor.id != 0 && now.run == cursor.answered.run && (is_refused || reply[0] != b'-') {
+        if cursor.id != 0 && now.run == cursor.replied.run && (is_refused || reply[0] != b'-') {
             self.ended = Some(Cursor { is_gone: true, ..cursor });
         }
         Ok(())
     }
 }
 
-fn aggregate(name: &str, shape: Shape, chance: &mut Chance) -> Command {
-    let question = Question::draw(pick(chance, &[None, None, Some(1)]), shape, chance);
+fn aggregate(name: &str, shape: Shape, rng: &mut Rng) -> Command {
+    let question = Question::draw(pick(rng, &[None, None, Some(1)]), shape, rng);
     // A null in a document is left out of a hit but not out of a row, so `t` is not loaded.
     let load = if question.is_knn { "LOAD 4 n w d __key" } else { "LOAD 3 n w __key" };
-    let mut stages = match chance.index(10) {
-        0 => format!("LOAD * {}", pick(chance, &LIMITS)),
-        1..4 => format!("{load} {}", on_rows(chance)),
-        _ => format!("{} {} {}", pick(chance, &[load, ""]), on_rows(chance), reduction(chance)),
+    let mut stages = match rng.index(10) {
+        0 => format!("LOAD * {}", pick(rng, &LIMITS)),
+        1..4 => format!("{load} {}", on_rows(rng)),
+        _ => format!("{} {} {}", pick(rng, &[load, ""]), on_rows(rng), reduction(rng)),
     };
-    if chance.chance(1, 2) {
-        let idle = pick(chance, &["", "MAXIDLE 1", "MAXIDLE 40", "MAXIDLE 120", "MAXIDLE 400"]);
-        stages = format!("{stages} WITHCURSOR COUNT {} {idle}", pick(chance, &[1, 2, 8]));
+    if rng.chance(1, 2) {
+        let idle = pick(rng, &["", "MAXIDLE 1", "MAXIDLE 40", "MAXIDLE 120", "MAXIDLE 400"]);
+        stages = format!("{stages} WITHCURSOR COUNT {} {idle}", pick(rng, &[1, 2, 8]));
     }
     question.into_command(&format!("FT.AGGREGATE {name}"), &stages)
 }
 
 /// Stages that filter, change and order the rows of documents.
-fn on_rows(chance: &mut Chance) -> String {
-    let formula =
-        format!("FILTER exists(@n)&&exists(@w) APPLY {} AS w", pick(chance, &EXPRESSIONS).0);
-    let filter = pick(chance, &["", "", &formula, "FILTER exists(@n) APPLY @n*2 AS n"]);
-    let order = pick(chance, &["", "", "SORTBY 2 @n ASC", "SORTBY 4 @w DESC @n ASC"]);
-    let limit = match chance.index(6) {
-        0 | 1 if !order.is_empty() => pick(chance, &["", "MAX 3"]),
-        dice if dice == 0 || !order.is_empty() => pick(chance, &LIMITS),
+fn on_rows(rng: &mut Rng) -> String {
+    let formula = format!("FILTER exists(@n)&&exists(@w) APPLY {} AS w", pick(rng, &EXPRESSIONS).0);
+    let filter = pick(rng, &["", "", &formula, "FILTER exists(@n) APPLY @n*2 AS n"]);
+    let order = pick(rng, &["", "", "SORTBY 2 @n ASC", "SORTBY 4 @w DESC @n ASC"]);
+    let limit = match rng.index(6) {
+        0 | 1 if !order.is_empty() => pick(rng, &["", "MAX 3"]),
+        dice if dice == 0 || !order.is_empty() => pick(rng, &LIMITS),
         _ => "",
     };
     format!("{filter} {order} {limit}")
 }
 
 /// A GROUPBY, and stages on its rows.
-fn reduction(chance: &mut Chance) -> String {
-    let keys = pick(chance, &["0", "1 @w", "1 @n", "2 @w @n"]);
-    let other = format!("REDUCE {} AS other", pick(chance, &REDUCERS));
-    let other = pick(chance, &["", &other, &other, &other]);
-    let order = format!("SORTBY 2 @count DESC {}", pick(chance, &LIMITS));
-    let order = pick(chance, &["", &order]);
-    let last = pick(
-        chance,
-        &["", "", "APPLY @count*2 AS twice", "GROUPBY 1 @count REDUCE COUNT 0 AS all"],
-    );
+fn reduction(rng: &mut Rng) -> String {
+    let keys = pick(rng, &["0", "1 @w", "1 @n", "2 @w @n"]);
+    let other = format!("REDUCE {} AS other", pick(rng, &REDUCERS));
+    let other = pick(rng, &["", &other, &other, &other]);
+    let order = format!("SORTBY 2 @count DESC {}", pick(rng, &LIMITS));
+    let order = pick(rng, &["", &order]);
+    let last =
+        pick(rng, &["", "", "APPLY @count*2 AS twice", "GROUPBY 1 @count REDUCE COUNT 0 AS all"]);
     format!("GROUPBY {keys} REDUCE COUNT 0 AS count {other} {order} {last}")
 }

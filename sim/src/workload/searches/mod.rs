@@ -7,7 +7,7 @@ mod queries;
 mod writes;
 
 use driftless_core::ring::Level;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use crate::check::as_modelled::searches;
 use crate::check::model::search::vectors::Shape;
@@ -15,8 +15,8 @@ use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::draw::pick;
 use crate::generate::Command;
-use crate::machines::chances::Indices as _;
-use crate::queue::MS;
+use crate::hardware::queue::MS;
+use crate::machines::rngs::Indices as _;
 use crate::workload::Workload;
 use aggregates::{Aggregates, Cursor, Visit};
 use queries::{INDEXES, NAMES};
@@ -57,10 +57,10 @@ impl Workload for Searches {
     }
 
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let chance = &mut clients.machines.chances.workload;
-        let pause = chance.between(1, 60) * MS;
-        let roams = chance.chance(1, 10);
-        let node = chance.index(clients.machines.nodes.len());
+        let rng = &mut clients.machines.rngs.workload;
+        let pause = rng.between(1, 60) * MS;
+        let roams = rng.chance(1, 10);
+        let node = rng.index(clients.machines.nodes.len());
         let is_restricted = clients.connections[client].has(role::RESTRICTED);
         if let Some(since) = clients.connections[client].oldest_pending() {
             clients.time_out(client, since);
@@ -108,14 +108,14 @@ impl Searches {
             }
             return;
         }
-        let chance = &mut clients.machines.chances.workload;
+        let rng = &mut clients.machines.rngs.workload;
         let is_logged_in = clients.connections.model.user_of(client).is_some();
         if let Some((about, read)) =
-            self.aggregates.of_stranger().filter(|_| is_logged_in && chance.chance(1, 4))
+            self.aggregates.of_stranger().filter(|_| is_logged_in && rng.chance(1, 4))
         {
             return clients.send_unrecorded(client, &borrow(&read), about);
         }
-        let command = changes::draw(Writer::new(clients.options).shape, chance);
+        let command = changes::draw(Writer::new(clients.options).shape, rng);
         clients.send_untagged(client, &borrow(&command));
     }
 
@@ -126,36 +126,34 @@ impl Searches {
         // The leader chooses the rules of a write by its own ring, and the model knows the newest.
         let has_patterns = all_are_upgraded(clients);
         let visit = (client, visit_of(client, clients));
-        let chance = &mut clients.machines.chances.workload;
-        let mut writes: Vec<_> = (0..chance.up_to(3)).flat_map(|_| writer.draw(chance)).collect();
-        if has_patterns && chance.chance(1, 8) {
-            writes.push(writes::with_pattern(chance));
+        let rng = &mut clients.machines.rngs.workload;
+        let mut writes: Vec<_> = (0..rng.up_to(3)).flat_map(|_| writer.draw(rng)).collect();
+        if has_patterns && rng.chance(1, 8) {
+            writes.push(writes::with_pattern(rng));
         }
-        let index = chance.index(INDEXES.len());
-        if writer.may_flush && chance.chance(1, 50) {
+        let index = rng.index(INDEXES.len());
+        if writer.may_flush && rng.chance(1, 50) {
             // A replica often applies both in one turn, and then sees no other definition.
             writes.push(words("FLUSHDB"));
             writes.extend(self.created[index].clone());
         }
         let may_aggregate = is_upgraded && self.exists[index];
-        let (about, last) =
-            match may_aggregate.then(|| self.aggregates.draw(visit, (index, shape), chance)) {
-                Some(Some((about, command))) => (about, Some(command)),
-                _ => (
-                    About(index, None),
-                    chance.chance(3, 4).then(|| self.on_index(index, shape, chance)),
-                ),
-            };
+        let (about, last) = match may_aggregate
+            .then(|| self.aggregates.draw(visit, (index, shape), rng))
+        {
+            Some(Some((about, command))) => (about, Some(command)),
+            _ => (About(index, None), rng.chance(3, 4).then(|| self.on_index(index, shape, rng))),
+        };
         // The reply to such a command does not show whether an index of its own name exists.
-        writes.extend((is_upgraded && chance.chance(1, 2)).then(|| changes::draw(shape, chance)));
-        if is_upgraded && chance.chance(1, 10) {
+        writes.extend((is_upgraded && rng.chance(1, 2)).then(|| changes::draw(shape, rng)));
+        if is_upgraded && rng.chance(1, 10) {
             writes.extend([
                 words("MULTI"),
-                queries::search(pick(chance, &NAMES), shape, chance),
+                queries::search(pick(rng, &NAMES), shape, rng),
                 words("EXEC"),
             ]);
         }
-        let rush = chance.chance(1, 16).then(|| chance.bits());
+        let rush = rng.chance(1, 16).then(|| rng.bits());
         for command in &writes {
             clients.send_untagged(client, &borrow(command));
         }
@@ -170,17 +168,17 @@ impl Searches {
         }
     }
 
-    fn on_index(&mut self, index: usize, shape: Shape, chance: &mut Chance) -> Command {
+    fn on_index(&mut self, index: usize, shape: Shape, rng: &mut Rng) -> Command {
         let name = INDEXES[index];
-        match chance.index(60) {
+        match rng.index(60) {
             dice if dice == 0 || dice < 40 && !self.exists[index] => {
-                self.created[index].insert(queries::create(name, shape, chance)).clone()
+                self.created[index].insert(queries::create(name, shape, rng)).clone()
             }
             1 | 2 => words(&format!("FT.DROPINDEX {name}")),
             3 => words(&format!("FT.DROPINDEX {name} DD")),
             4 | 5 => words("FT._LIST"),
             6..12 => words(&format!("FT.INFO {name}")),
-            _ => queries::search(name, shape, chance),
+            _ => queries::search(name, shape, rng),
         }
     }
 }
@@ -209,6 +207,6 @@ fn borrow(command: &Command) -> Vec<&[u8]> {
 }
 
 /// Two small whole numbers, so that distances are exact and often tie.
-fn vector(chance: &mut Chance) -> [u8; 2] {
-    [chance.index(4) as u8, chance.index(4) as u8]
+fn vector(rng: &mut Rng) -> [u8; 2] {
+    [rng.index(4) as u8, rng.index(4) as u8]
 }

@@ -7,11 +7,11 @@ use driftless_core::{FileId, Index, PartitionId};
 
 use crate::check::names::RECOVERED_STAYS;
 use crate::check::{Checkers, Setup};
-use crate::disk::Damage;
-use crate::machines::chances::Indices as _;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::{SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::machines::setup::{first_rings, setup};
 use crate::options::Workload;
-use crate::queue::{SECOND, Time};
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -38,13 +38,13 @@ pub(in crate::world) fn accept_loss(world: &mut World) {
     world.checkers.accepts_loss();
     let ring = Arc::clone(world.machines.rings.newest());
     world.machines.rings = first_rings(&world.options, &world.machines.placement);
-    let how = Damage::ALL[world.machines.chances.plan.index(Damage::ALL.len())];
+    let how = Damage::ALL[world.machines.rngs.plan.index(Damage::ALL.len())];
     world.damage_disk(0, how);
     damage_eventual_snapshot(world, &ring);
     world.machines.nodes[0].accepts_loss = true;
     world.start(0);
-    let most = world.machines.now + world.options.phases.settle;
-    if !world.run_while(most, |world| world.unsettled().is_none()) {
+    let max = world.machines.now + world.options.phases.settle;
+    if !world.run_while(max, |world| world.unsettled().is_none()) {
         let what = world.unsettled().unwrap_or_default();
         return world.report_violation(RECOVERED_STAYS, what);
     }
@@ -63,15 +63,15 @@ fn damage_eventual_snapshot(world: &mut World, ring: &Ring) {
     let is_wanted =
         |file| matches!(file, FileId::Snapshot { partition, .. } if ring.is_eventual(partition));
     let disk = &mut world.machines.nodes[0].threads[0].disk;
-    if disk.damage_one_of(Damage::Rot, &mut world.machines.chances.eventual, is_wanted).is_some() {
+    if disk.damage_one_of(Damage::Rot, &mut world.machines.rngs.eventual, is_wanted).is_some() {
         context!(world).eventual_disk_lost(0);
     }
 }
 
 /// Runs until each partition has the same keys as before a restart.
 fn await_keys(world: &mut World, mut left: Vec<(PartitionId, Keys)>) {
-    let most = world.machines.now + world.options.phases.settle;
-    while !left.is_empty() && world.machines.now < most && world.violation().is_none() {
+    let max = world.machines.now + world.options.phases.settle;
+    while !left.is_empty() && world.machines.now < max && world.violation().is_none() {
         world.step();
         let mut differs = None;
         left.retain(|&(id, (last, digest))| {

@@ -2,9 +2,9 @@
 //! states them, so the actions of a seed repeat its run.
 
 use crate::coverage::Situation;
-use crate::machines::chances::Actor;
+use crate::hardware::queue::{MS, Time};
+use crate::machines::rngs::Actor;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
-use crate::queue::{MS, Time};
 use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::faults::effects::Effect;

@@ -4,9 +4,9 @@ use driftless_core::PartitionId;
 use driftless_core::config::Fsync;
 
 use crate::coverage::Situation;
-use crate::disk::Damage;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::Time;
 use crate::options::Elastic;
-use crate::queue::Time;
 use crate::world::World;
 use crate::world::process::Stop;
 

@@ -2,11 +2,11 @@
 
 use driftless_core::Epoch;
 
-use crate::machines::chances::Concern;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, Time};
 use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
-use crate::network::Links;
-use crate::queue::{MS, Time};
+use crate::machines::rngs::Concern;
 use crate::world::World;
 use crate::world::process::Stop;
 

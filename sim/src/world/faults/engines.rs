@@ -1,7 +1,7 @@
 //! An operator stops all nodes, and starts them with another number of engines.
 
-use crate::queue::Time;
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::Time;
 use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;

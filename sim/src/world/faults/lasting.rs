@@ -1,7 +1,7 @@
 //! Faults that stay after the heal. The cluster has to converge in spite of them.
 
-use crate::machines::chances::Indices as _;
-use crate::network::Links;
+use crate::hardware::network::Links;
+use crate::machines::rngs::Indices as _;
 use crate::trace::{Kind, Party};
 use crate::world::World;
 use crate::world::process::Stop;
@@ -25,7 +25,7 @@ fn break_for_good(world: &mut World, node: usize) {
     let nodes = world.machines.nodes.len();
     let mut deaf = Links::of(node, nodes);
     deaf.remove(world.machines.links_from(node));
-    match world.machines.chances.plan.up_to(3) {
+    match world.machines.rngs.plan.up_to(3) {
         0 => world.stop(node, Stop::PowerCut),
         1 => world.machines.network.cut.add(Links::of(node, nodes)),
         2 => world.machines.network.cut.add(deaf),
@@ -37,13 +37,13 @@ fn break_for_good(world: &mut World, node: usize) {
 /// its links. Through it the others still reach each other, so they must work as before.
 pub(in crate::world) fn leave_links_broken(world: &mut World) {
     let core: Vec<usize> = world.machines.core().collect();
-    let chance = &mut world.machines.chances.plan;
-    let middle = core[chance.index(core.len())];
+    let rng = &mut world.machines.rngs.plan;
+    let middle = core[rng.index(core.len())];
     let ends: Vec<usize> = core.into_iter().filter(|&node| node != middle).collect();
-    let all = chance.chance(1, 4);
+    let all = rng.chance(1, 4);
     for (at, &one) in ends.iter().enumerate() {
         for &other in &ends[at + 1..] {
-            let links = match chance.up_to(5) {
+            let links = match rng.up_to(5) {
                 _ if all => Links::both(one, other),
                 0 => Links::one(one, other),
                 1 => Links::one(other, one),
@@ -76,7 +76,7 @@ pub(in crate::world) fn lose_datagrams(world: &mut World) {
     }
     world.run_until(world.machines.now + 2 * period);
     let from = world.machines.any_node();
-    let to = (from + 1 + world.machines.chances.plan.up_to(nodes as u64 - 2) as usize) % nodes;
+    let to = (from + 1 + world.machines.rngs.plan.up_to(nodes as u64 - 2) as usize) % nodes;
     let what = format_args!("-> n{} loses datagrams", to + 1);
     world.trace.tell_of(world.machines.now, Party::node(from), Kind::Harm, Party::node(to), what);
     world.machines.network.without_datagrams.add(Links::one(from, to));

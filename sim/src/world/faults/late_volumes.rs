@@ -1,13 +1,13 @@
 //! Nodes start before their volumes are mounted, and run on empty disks. Then the real disks
 //! return.
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
-use crate::disk::Damage;
+use crate::coverage::rare::Rare;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
-use crate::queue::{MS, SECOND, Time};
-use crate::rare::Rare;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -17,15 +17,15 @@ const LATE_BY: Time = 2 * SECOND;
 /// Mounts volumes of a settled cluster late, in some runs. A single empty disk is repaired, so the
 /// real one is an old copy. With a majority, none is, and the real disks have to serve again.
 pub(in crate::world) fn mount_late(world: &mut World) {
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LATE_VOLUMES);
-    if !chance.chance(1, 3) || !is_possible(world) {
+    let rng = &mut Rng::new(Seed::from_number(world.options.seed), stream::LATE_VOLUMES);
+    if !rng.chance(1, 3) || !is_possible(world) {
         return;
     }
     let nodes = world.machines.nodes.len();
     // A majority that has also lost writes may not return: see `docs/known-issues.md`.
-    let is_alone = chance.chance(1, 3) || world.options.may_lose_writes();
+    let is_alone = rng.chance(1, 3) || world.options.may_lose_writes();
     let count = if is_alone { 1 } else { nodes / 2 + 1 };
-    let first = chance.index(nodes);
+    let first = rng.index(nodes);
     let late: Vec<usize> = (first..first + count).map(|node| node % nodes).collect();
     // If all voters of the first ring are empty, they found it again. In a node, the machines of
     // `start` prevent that, and those have a world of their own.
@@ -34,17 +34,17 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     }
     // An empty node needs its peers.
     world.machines.address_book.name_all_peers();
-    stop_amid_writes(world, &late, chance);
+    stop_amid_writes(world, &late, rng);
     for &node in &late {
         world.copy_disk(node);
         world.damage_disk(node, Damage::Wiped);
     }
     // Operators try a restart, before they look at the volume.
-    for _ in 0..=chance.up_to(1) {
-        start_one_by_one(world, &late, chance);
+    for _ in 0..=rng.up_to(1) {
+        start_one_by_one(world, &late, rng);
         // A life that no node has heard may have been one on the real disk.
         let heard_within = 3 * world.options.timing.heartbeat_every.0;
-        world.run_until(world.machines.now + heard_within + chance.up_to(LATE_BY));
+        world.run_until(world.machines.now + heard_within + rng.up_to(LATE_BY));
         for &node in &late {
             world.stop(node, Stop::PowerCut);
         }
@@ -52,7 +52,7 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     for &node in &late {
         world.damage_disk(node, Damage::PutBack);
     }
-    start_one_by_one(world, &late, chance);
+    start_one_by_one(world, &late, rng);
     world.settle_after("late volumes");
     context!(world).notice_repairs();
     Rare::MostVolumesWereLate.count_if(count > 1);
@@ -77,26 +77,26 @@ fn is_possible(world: &World) -> bool {
 }
 
 /// Cuts the power of the nodes one by one, so that the logs end differently.
-fn stop_amid_writes(world: &mut World, late: &[usize], chance: &mut Chance) {
+fn stop_amid_writes(world: &mut World, late: &[usize], rng: &mut Rng) {
     let client = world.named_client("writer before the power cut");
     world.connections[client].read_only = false;
-    let at = chance.index(world.machines.nodes.len());
+    let at = rng.index(world.machines.nodes.len());
     for &node in late {
-        for number in 0..chance.up_to(3) {
+        for number in 0..rng.up_to(3) {
             if world.connect(client, at) {
                 let key = format!("late{node}.{number}");
                 clients!(world).send_untagged(client, &[b"SET", key.as_bytes(), b"1"]);
             }
-            world.run_until(world.machines.now + chance.up_to(3 * MS));
+            world.run_until(world.machines.now + rng.up_to(3 * MS));
         }
         world.stop(node, Stop::PowerCut);
     }
     clients!(world).disconnect_client(client);
 }
 
-fn start_one_by_one(world: &mut World, late: &[usize], chance: &mut Chance) {
+fn start_one_by_one(world: &mut World, late: &[usize], rng: &mut Rng) {
     for &node in late {
         world.start(node);
-        world.run_until(world.machines.now + chance.up_to(300 * MS));
+        world.run_until(world.machines.now + rng.up_to(300 * MS));
     }
 }

@@ -7,9 +7,9 @@ use driftless_core::{Engine, NodeId, PartitionId};
 use crate::check::eventual::KEPT;
 use crate::check::names::AVAILABLE;
 use crate::coverage::Situation;
-use crate::excuse::Excuse;
-use crate::network::Links;
-use crate::queue::{MS, SECOND, Time};
+use crate::coverage::excuse::Excuse;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, tell};
 use crate::workload::eventual::commands::unique_value;
 use crate::world::faults::effects::Effect;
@@ -45,14 +45,12 @@ pub(in crate::world) fn split_for_long(world: &mut World) {
     world.run_until(world.machines.now + CALM / 4);
     tell!(world, Party::Cluster, Kind::Harm, "a long split begins");
     for _ in 0..2 {
-        let links = Links::between(
-            world.machines.chances.eventual.bits() as u8,
-            world.machines.nodes.len(),
-        );
+        let links =
+            Links::between(world.machines.rngs.eventual.bits() as u8, world.machines.nodes.len());
         world.begin(Effect::Cut(links), Time::MAX / 4);
     }
     for (node, stores_users) in stores_users.into_iter().enumerate() {
-        match world.machines.chances.eventual.up_to(7) {
+        match world.machines.rngs.eventual.up_to(7) {
             0 => {
                 world.stop_for(node, Stop::Killed, 100 * MS);
                 probed.retain(|other| *other != node || stores_users);
@@ -70,13 +68,13 @@ pub(in crate::world) fn split_for_long(world: &mut World) {
 
 /// Tries to write through a node until that succeeds.
 fn await_write(world: &mut World, node: usize) {
-    let most = world.machines.now + SERVES;
+    let max = world.machines.now + SERVES;
     while world.violation().is_none() && may_stand_in(world, node) && is_open(world, node) {
-        if probe(world, node, most) {
+        if probe(world, node, max) {
             return world.counts.coverage.reach(Situation::WrittenInSplit);
         }
-        if world.machines.now >= most {
-            let is_barred = cannot_record_write(world, node, most - SERVES);
+        if world.machines.now >= max {
+            let is_barred = cannot_record_write(world, node, max - SERVES);
             if !Excuse::MigrationUnrecorded.count_if(is_barred) {
                 world.report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
             }
@@ -122,13 +120,13 @@ fn all_engines(world: &World, node: usize, holds: impl Fn(&Engine) -> bool) -> b
         .all(|thread| thread.engine.as_ref().is_some_and(&holds))
 }
 
-/// Sets a key through a node, and waits until `most` for the answer. Returns whether that is
+/// Sets a key through a node, and waits until `max` for the reply. Returns whether that is
 /// OK.
-fn probe(world: &mut World, node: usize, most: Time) -> bool {
+fn probe(world: &mut World, node: usize, max: Time) -> bool {
     let client = world.workloads.eventual.prober();
     clients!(world).disconnect_client(client);
     let is_ready =
-        world.connect(client, node) && world.run_while(most, |world| !world.waits(client));
+        world.connect(client, node) && world.run_while(max, |world| !world.waits(client));
     if !is_ready
         || world.connection(client).is_none()
         || world.workloads.eventual.eventual_client(client).is_spoiled
@@ -138,7 +136,7 @@ fn probe(world: &mut World, node: usize, most: Time) -> bool {
     world.workloads.eventual.eventual_client(client).is_served = false;
     let line = format!("SET {KEPT}{node} {}", unique_value(0, &mut clients!(world)));
     world.workloads.eventual.send_line(client, line, true, &mut clients!(world));
-    world.run_while(most, |world| !world.waits(client));
+    world.run_while(max, |world| !world.waits(client));
     clients!(world).disconnect_client(client);
     world.workloads.eventual.eventual_client(client).is_served
 }

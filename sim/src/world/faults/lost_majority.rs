@@ -1,14 +1,14 @@
 //! Most nodes lose their disks, and an operator has started all with `--accept-loss`.
 
 use driftless_core::PartitionId;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use crate::check::cluster_view::Partition;
-use crate::disk::Damage;
 use crate::draw::stream;
-use crate::machines::chances::Indices as _;
-use crate::network::Links;
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::disk::Damage;
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
 use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;
@@ -25,22 +25,22 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
     if !world.options.phases.accepts_loss || !world.machines.is_whole() {
         return;
     }
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
+    let rng = &mut Rng::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
     // If all first keepers of the ring were empty, they might found another cluster.
     let founders = world.machines.rings.first().row(PartitionId::RING).target;
-    let survivor = founders[chance.index(founders.len())].0 as usize - 1;
+    let survivor = founders[rng.index(founders.len())].0 as usize - 1;
     world.checkers.false_suspicion.well = false;
-    write_while_nodes_drop_out(world, chance);
+    write_while_nodes_drop_out(world, rng);
     let mut lost = Vec::new();
     for node in 0..nodes {
         world.stop(node, Stop::PowerCut);
-        if node != survivor && chance.chance(3, 4) && !has_last_copy(world, node, &lost) {
+        if node != survivor && rng.chance(3, 4) && !has_last_copy(world, node, &lost) {
             world.damage_disk(node, Damage::Wiped);
             lost.push(node);
         }
     }
     world.heal_links();
-    restart_all(world, survivor, chance);
+    restart_all(world, survivor, rng);
     world.settle_after("an accepted loss");
 }
 
@@ -65,23 +65,23 @@ pub(in crate::world) fn recover_by_force(world: &mut World) {
             world.damage_disk(node, Damage::Wiped);
         }
     }
-    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
-    restart_all(world, chance.index(world.machines.nodes.len()), chance);
+    let rng = &mut Rng::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
+    restart_all(world, rng.index(world.machines.nodes.len()), rng);
     world.run_while(world.machines.now + RECOVERY, |world| {
         world.machines.unsettled_consensus(&world.checkers).is_none()
     });
 }
 
 /// Starts the nodes one by one, and lets some crash again.
-fn restart_all(world: &mut World, first: usize, chance: &mut Chance) {
+fn restart_all(world: &mut World, first: usize, rng: &mut Rng) {
     let nodes = world.machines.nodes.len();
     for node in (first..first + nodes).map(|node| node % nodes) {
         world.start(node);
-        world.run_until(world.machines.now + chance.up_to(SECOND));
+        world.run_until(world.machines.now + rng.up_to(SECOND));
     }
-    for _ in 0..chance.up_to(3) {
-        let node = chance.index(nodes);
-        world.run_until(world.machines.now + chance.up_to(SECOND));
+    for _ in 0..rng.up_to(3) {
+        let node = rng.index(nodes);
+        world.run_until(world.machines.now + rng.up_to(SECOND));
         world.stop(node, Stop::PowerCut);
         world.start(node);
     }
@@ -97,19 +97,19 @@ fn has_last_copy(world: &World, node: usize, lost: &[usize]) -> bool {
     })
 }
 
-fn write_while_nodes_drop_out(world: &mut World, chance: &mut Chance) {
+fn write_while_nodes_drop_out(world: &mut World, rng: &mut Rng) {
     let nodes = world.machines.nodes.len();
     let client = world.named_client("last writer");
     world.connections[client].read_only = false;
-    let at = chance.index(nodes);
+    let at = rng.index(nodes);
     for number in 0..LAST_WRITES {
         if world.connect(client, at) {
             let key = format!("last{number}");
             clients!(world).send_untagged(client, &[b"SET", key.as_bytes(), b"1"]);
         }
-        world.run_until(world.machines.now + chance.up_to(20 * MS));
-        if chance.chance(1, 6) {
-            world.cut(Links::of(chance.index(nodes), nodes));
+        world.run_until(world.machines.now + rng.up_to(20 * MS));
+        if rng.chance(1, 6) {
+            world.cut(Links::of(rng.index(nodes), nodes));
         }
     }
     clients!(world).disconnect_client(client);

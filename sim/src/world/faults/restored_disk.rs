@@ -2,8 +2,8 @@
 //! records that were removed long ago, and lacks dots that its node has used since.
 
 use crate::coverage::Situation;
-use crate::disk::Damage;
-use crate::queue::{SECOND, Time};
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::{SECOND, Time};
 use crate::world::World;
 use crate::world::process::Stop;
 

@@ -2,14 +2,14 @@
 
 use driftless_core::Epoch;
 
-use crate::disk::Damage;
-use crate::queue::{MS, Time};
-use crate::rare::Rare;
+use crate::coverage::rare::Rare;
+use crate::hardware::disk::Damage;
+use crate::hardware::queue::{MS, Time};
 use crate::world::World;
 use crate::world::faults::effects::Effect;
 use crate::world::process::Stop;
 
-/// Within this time, two nodes have heard each other and stored their lives.
+/// Within this time, two nodes have heard each other and stored their boots.
 const CERTAIN: Time = 1_200 * MS;
 /// The time that a restart takes.
 const RESTART: Time = 50 * MS;

@@ -3,8 +3,8 @@
 //!
 //! Finds: `AudienceNotLogged`.
 
-use crate::excuse::Excuse;
-use crate::queue::SECOND;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::SECOND;
 use crate::workload::mixed::collections::TAG;
 use crate::workload::subscribers::CHANNELS;
 use crate::world::World;

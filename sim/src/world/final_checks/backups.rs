@@ -1,7 +1,7 @@
 //! A settled cluster makes a backup.
 
 use crate::check::liveness::LIVENESS;
-use crate::queue::SECOND;
+use crate::hardware::queue::SECOND;
 use crate::world::World;
 
 /// Once a whole cluster has settled, a backup can take its moment.
@@ -15,11 +15,11 @@ pub(in crate::world) fn check_backups(world: &mut World) {
         world.connect(client, 0);
         world.send_words(client, &["BACKUP", "BEGIN"]);
         world.run_while(world.machines.now + 20 * SECOND, |world| !world.waits(client));
-        if world.connections[client].last_answer.as_ref().is_some_and(|it| it.starts_with('[')) {
+        if world.connections[client].last_reply.as_ref().is_some_and(|it| it.starts_with('[')) {
             return clients!(world).disconnect_client(client);
         }
         world.run_until(world.machines.now + 5 * SECOND);
     }
-    let answer = world.take_answer(client).unwrap_or_default();
-    world.report_violation(LIVENESS, format!("a settled cluster makes no backup: {answer}"));
+    let reply = world.take_reply(client).unwrap_or_default();
+    world.report_violation(LIVENESS, format!("a settled cluster makes no backup: {reply}"));
 }

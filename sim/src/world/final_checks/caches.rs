@@ -2,7 +2,7 @@
 
 use crate::check::{Moment, cache_is_fresh};
 use crate::connections::Connections;
-use crate::queue::MS;
+use crate::hardware::queue::MS;
 use crate::workload::observers::check_cache;
 use crate::world::World;
 

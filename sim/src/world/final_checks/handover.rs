@@ -1,20 +1,20 @@
 //! Clients that wait for an element while another client pushes one, and at once looks for it.
 
-use driftless_core::{Life, PartitionId, Term};
+use driftless_core::{Boot, PartitionId, Term};
 
 use crate::check::liveness;
 use crate::check::waiter_first::{
     self, FROM_AFAR, HANDOVERS, Handover, QUEUE, QUEUE_AT_ONCE, WaiterFirst,
 };
 use crate::coverage::Situation;
-use crate::excuse::Excuse;
-use crate::machines::chances::Indices as _;
-use crate::queue::{MS, SECOND, Time};
-use crate::workload::queues::QueueAnswer;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::rngs::Indices as _;
+use crate::workload::queues::QueueReply;
 use crate::world::World;
 
 /// The leader waits this long for a woken client. Slower handovers prove nothing.
-const PATIENCE: Time = 100 * MS;
+const TIMEOUT: Time = 100 * MS;
 
 /// Plays handovers at random nodes of the settled cluster. Links keep their order meanwhile:
 /// a message that is overtaken counts as lost, and the promise ends with a lost message.
@@ -27,11 +27,11 @@ pub(super) fn check_handover(world: &mut World) {
 }
 
 fn play_handover(world: &mut World) {
-    let chosen = world.machines.chances.queues.index(HANDOVERS.len() + 1);
+    let chosen = world.machines.rngs.queues.index(HANDOVERS.len() + 1);
     let Handover { waiters, pipeline } = *HANDOVERS.get(chosen).unwrap_or(&FROM_AFAR);
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
-    let start = Start { term, lives: lives(world) };
+    let start = Start { term, boots: boots(world) };
     if world.violation().is_some() {
         return;
     }
@@ -43,7 +43,7 @@ fn play_handover(world: &mut World) {
     if !Excuse::HandoverDisturbed.count_if(!are_waiting) {
         let pusher = start_with(world, pipeline);
         clients.push((pusher, pipeline));
-        let in_time = world.run_while(world.machines.now + PATIENCE, |world| !world.waits(pusher));
+        let in_time = world.run_while(world.machines.now + TIMEOUT, |world| !world.waits(pusher));
         world.run_while(world.machines.now + SECOND, |world| {
             !clients.iter().any(|(client, _)| world.waits(*client))
         });
@@ -65,7 +65,7 @@ fn play_handover(world: &mut World) {
 fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, _)) = waiting_at_leader(world, partition) else { return };
-    let start = Start { term, lives: lives(world) };
+    let start = Start { term, boots: boots(world) };
     if world.violation().is_some() {
         return;
     }
@@ -73,7 +73,7 @@ fn wait_behind_push(world: &mut World, push: &str, pop: &str) {
     let commands = [(push, "1")];
     let pusher = start_with(world, &commands);
     let waiter = start_with(world, &[(pop, "")]);
-    let has_pushed = world.run_while(world.machines.now + PATIENCE, |world| !world.waits(pusher))
+    let has_pushed = world.run_while(world.machines.now + TIMEOUT, |world| !world.waits(pusher))
         && world.connection(pusher).is_some()
         && world.workloads.queues.waiter_first.check(pusher, &commands).is_ok();
     let is_served = world.run_while(world.machines.now + 2 * SECOND, |world| !world.waits(waiter));
@@ -100,7 +100,7 @@ pub(super) fn check_order_of_waiters(world: &mut World) {
 fn serve_queue(world: &mut World, queue: &Handover) {
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
-    let start = Start { term, lives: lives(world) };
+    let start = Start { term, boots: boots(world) };
     world.workloads.queues.waiter_first = WaiterFirst::default();
     let mut clients = Vec::new();
     let mut in_time = world.violation().is_none();
@@ -110,7 +110,7 @@ fn serve_queue(world: &mut World, queue: &Handover) {
         let known = |world: &World| waiting_at_leader(world, partition) == all_wait;
         in_time &= world.run_while(world.machines.now + SECOND, known);
         // A question may be on its way for some time, which its leader cannot know.
-        world.run_until(world.machines.now + PATIENCE);
+        world.run_until(world.machines.now + TIMEOUT);
     }
     for (done, push) in (1..).zip(queue.pipeline.chunks(1)) {
         let served = done * queue.waiters.len() / queue.pipeline.len();
@@ -118,7 +118,7 @@ fn serve_queue(world: &mut World, queue: &Handover) {
         let are_served = |world: &World| {
             clients.iter().filter(|(client, _)| !world.waits(*client)).count() >= served
         };
-        in_time &= world.run_while(world.machines.now + PATIENCE, are_served);
+        in_time &= world.run_while(world.machines.now + TIMEOUT, are_served);
         clients!(world).disconnect_client(pusher);
     }
     if !Excuse::HandoverDisturbed.count_if(!in_time || !stays(world, partition, &start)) {
@@ -137,13 +137,13 @@ fn serve_queue(world: &mut World, queue: &Handover) {
 /// Connects a new client to any node, and sends its commands.
 fn start_with(world: &mut World, commands: &[(&str, &str)]) -> usize {
     let core: Vec<usize> = world.machines.core().collect();
-    let node = core[world.machines.chances.queues.index(core.len())];
+    let node = core[world.machines.rngs.queues.index(core.len())];
     let client = clients!(world).add_client();
     world.connections.start_working(client);
     if world.connect(client, node) {
         for (command, _) in commands {
             let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            clients!(world).send_unrecorded(client, &words, QueueAnswer::HandedOver);
+            clients!(world).send_unrecorded(client, &words, QueueReply::HandedOver);
         }
     }
     client
@@ -152,19 +152,19 @@ fn start_with(world: &mut World, commands: &[(&str, &str)]) -> usize {
 /// What must last for a check to prove anything.
 struct Start {
     term: Term,
-    /// A node that has lost its disk may learn of its former life only by its first numbered write.
+    /// A node that has lost its disk may learn of its former boot only by its first numbered write.
     /// It then begins another, and disconnects the client of that write.
-    lives: Vec<Life>,
+    boots: Vec<Boot>,
 }
 
 fn stays(world: &World, partition: PartitionId, start: &Start) -> bool {
     waiting_at_leader(world, partition).is_some_and(|(term, _)| term == start.term)
-        && lives(world) == start.lives
+        && boots(world) == start.boots
 }
 
-fn lives(world: &World) -> Vec<Life> {
+fn boots(world: &World) -> Vec<Boot> {
     let threads = world.machines.core().flat_map(|node| &world.machines.nodes[node].threads);
-    threads.filter_map(|thread| Some(thread.engine.as_ref()?.life())).collect()
+    threads.filter_map(|thread| Some(thread.engine.as_ref()?.boot())).collect()
 }
 
 /// The term of the leader of a partition, and the number of clients that wait there.

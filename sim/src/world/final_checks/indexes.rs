@@ -4,12 +4,12 @@ use driftless_core::command::contents::each_index;
 use driftless_core::{NodeId, ReplicaView};
 
 use crate::check::index_is_derived::{NAME, audit, unready};
-use crate::excuse::Excuse;
-use crate::queue::SECOND;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::SECOND;
 use crate::world::World;
 
 /// Waits for the replicas of a settled cluster. An index that did not fit is tried again after ten
-/// seconds, and a partition with locks may have yet to get its piece of an FT.CREATE.
+/// seconds, and a partition with locks may have yet to get its write set of an FT.CREATE.
 pub(in crate::world) fn check_indexes(world: &mut World) {
     let is_locked = |_, view: &ReplicaView<'_>| view.store().has_locks().then(String::new);
     let is_settled =

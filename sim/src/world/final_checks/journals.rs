@@ -1,8 +1,8 @@
 //! The last read of all journals.
 
 use crate::check::appended_once::JOURNALS;
-use crate::excuse::Excuse;
-use crate::queue::SECOND;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::SECOND;
 use crate::workload::mixed::journals::read_journal;
 use crate::world::World;
 

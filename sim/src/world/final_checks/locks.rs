@@ -3,10 +3,10 @@
 use crate::check::liveness::LIVENESS;
 use crate::check::strictly_serializable::Form;
 use crate::check::strictly_serializable::step::{KEYS, Step, name};
-use crate::queue::SECOND;
+use crate::hardware::queue::SECOND;
 use crate::world::World;
 
-/// Over broken links, a node may need longer than its patience to find a leader.
+/// Over broken links, a node may need longer than its timeout to find a leader.
 const ATTEMPTS: usize = 4;
 
 /// Uses each key that transactions across partitions have used, and judges its whole history.
@@ -50,7 +50,7 @@ fn use_all(world: &mut World, place @ (client, _): (usize, usize), is_retry: boo
     let steps: Vec<_> = (0..KEYS).map(|key| world.workloads.crossing.write(key)).collect();
     world.workloads.crossing.send(place, Form::Watched(watched), &steps, &mut clients!(world));
     if is_retry {
-        // On a slow network, even its own locks may outlast a short patience.
+        // On a slow network, even its own locks may outlast a short timeout.
         world.run_until(world.machines.now + SECOND);
         world.connection(client)?;
     }
@@ -63,6 +63,6 @@ fn use_all(world: &mut World, place @ (client, _): (usize, usize), is_retry: boo
 
 fn await_success(world: &mut World, client: usize) -> Option<()> {
     world.run_while(world.machines.now + 20 * SECOND, |world| !world.waits(client));
-    let is_answered = world.connection(client).is_some() && !world.waits(client);
-    (is_answered && world.workloads.crossing.has_succeeded(client)).then_some(())
+    let has_reply = world.connection(client).is_some() && !world.waits(client);
+    (has_reply && world.workloads.crossing.has_succeeded(client)).then_some(())
 }

@@ -3,7 +3,7 @@
 use driftless_core::FileId;
 
 use crate::draw::CHECKPOINTS;
-use crate::queue::{SECOND, Time};
+use crate::hardware::queue::{SECOND, Time};
 use crate::world::World;
 
 /// How long a log may exceed its limit after the last write.
@@ -49,12 +49,12 @@ fn untruncated_log(world: &World) -> Option<String> {
             let keys: usize = views.map(|view| view.store().live_memory()).sum();
             let cheap = if world.counts.longest_command < LARGE_WRITE { 0 } else { 3 * keys };
             let log = (2 * limits.wal_bytes.max(snapshots)).max(cheap as u64);
-            let most = log + 2 * (limits.segment_bytes + CHECKPOINTS);
-            if engine.log_bytes() > most {
+            let max = log + 2 * (limits.segment_bytes + CHECKPOINTS);
+            if engine.log_bytes() > max {
                 let name = node + 1;
                 let bytes = engine.log_bytes();
                 return Some(format!(
-                    "node {name} has a log of {bytes} bytes on disk; the limit is {most}"
+                    "node {name} has a log of {bytes} bytes on disk; the limit is {max}"
                 ));
             }
         }

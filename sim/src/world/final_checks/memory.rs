@@ -1,7 +1,7 @@
 //! All memory of clients returns once they leave.
 
 use crate::check::within_budget;
-use crate::queue::{SECOND, Time};
+use crate::hardware::queue::{SECOND, Time};
 use crate::world::World;
 
 /// A cursor outlives its connection by at most this long: see `docs/aggregations.md`.

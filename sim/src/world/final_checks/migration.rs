@@ -3,8 +3,8 @@
 use driftless_core::ring::Migration;
 
 use crate::check::liveness::LIVENESS;
+use crate::hardware::queue::SECOND;
 use crate::nemesis::operator::MIGRATOR;
-use crate::queue::SECOND;
 use crate::world::World;
 
 /// The client that has marked a migration, if the marker is still there.

@@ -16,11 +16,11 @@ pub(super) mod queues;
 mod streams;
 pub(super) mod subscribers;
 
-use crate::queue::SECOND;
+use crate::hardware::queue::SECOND;
 use crate::world::World;
 
 /// Sends a command, and sends it again if it meets no leader. Over broken links, a node may
-/// need longer than its patience to find one.
+/// need longer than its timeout to find one.
 fn insist(world: &mut World, client: usize, send: impl Fn(&mut World)) {
     for _ in 0..3 {
         send(world);

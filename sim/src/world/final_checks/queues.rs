@@ -6,8 +6,8 @@ use driftless_core::store::{Content, Type};
 use driftless_core::{Key, Keyspace};
 
 use crate::check::{OperationId, liveness, popped};
-use crate::excuse::Excuse;
-use crate::queue::SECOND;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::SECOND;
 use crate::workload::mixed::scripts::send_in_script;
 use crate::workload::queues::{LAST, LISTS, waits_until_end};
 use crate::world::World;
@@ -27,7 +27,7 @@ fn wake_workers(world: &mut World, pusher: usize, node: usize) {
     if waiting.is_empty() || Excuse::FinalProbeFailed.count_if(!world.connect(pusher, node)) {
         return;
     }
-    let renames = world.machines.chances.queues.chance(1, 2);
+    let renames = world.machines.rngs.queues.chance(1, 2);
     let list = if renames { OTHER } else { LAST }.as_bytes();
     let last = LAST.as_bytes();
     let mut parts: Vec<&[u8]> = vec![b"RPUSH", list];

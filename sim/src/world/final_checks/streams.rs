@@ -2,7 +2,7 @@
 
 use crate::check::delivered::{self, STREAM};
 use crate::check::liveness;
-use crate::queue::SECOND;
+use crate::hardware::queue::SECOND;
 use crate::workload::queues::streams::LAST;
 use crate::workload::queues::waits_until_end;
 use crate::world::World;

@@ -2,8 +2,8 @@
 
 use crate::check::as_modelled::observers::Gap;
 use crate::check::{Moment, heard};
-use crate::excuse::Excuse;
-use crate::queue::SECOND;
+use crate::coverage::excuse::Excuse;
+use crate::hardware::queue::SECOND;
 use crate::world::World;
 
 /// Once the cluster has settled, subscribers have every message.

@@ -7,12 +7,12 @@
 
 mod verdicts;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use crate::check::members_converged;
 use crate::draw::stream;
-use crate::network::Links;
-use crate::queue::{MS, SECOND, Time};
+use crate::hardware::network::Links;
+use crate::hardware::queue::{MS, SECOND, Time};
 use crate::world::World;
 use verdicts::{Mistake, mistakes};
 
@@ -42,13 +42,13 @@ pub(super) fn watch_health(world: &mut World) {
 pub(super) fn check_health(world: &mut World) {
     await_truth(world);
     let World { machines, options, .. } = &*world;
-    let chance = &mut Chance::new(Seed::from_number(options.seed), stream::HEALTH);
+    let rng = &mut Rng::new(Seed::from_number(options.seed), stream::HEALTH);
     // After a loss of datagrams, `FalseSuspicion` allows no further fault.
     let is_whole = machines.is_whole() && !options.phases.datagram_loss;
-    if !chance.chance(1, 8) || !is_whole || options.nodes == 1 || world.violation().is_some() {
+    if !rng.chance(1, 8) || !is_whole || options.nodes == 1 || world.violation().is_some() {
         return;
     }
-    let links = Links::between(chance.between(1, (1 << options.nodes) - 2) as u8, options.nodes);
+    let links = Links::between(rng.between(1, (1 << options.nodes) - 2) as u8, options.nodes);
     world.trace.note(world.machines.now, format_args!("a split tests the health verdicts"));
     world.cut(links);
     world.run_until(world.machines.now + 2 * PROBE_EVERY);
@@ -57,8 +57,8 @@ pub(super) fn check_health(world: &mut World) {
     world.machines.join_islands(&world.options);
     world.run_until(world.machines.now + 2 * PROBE_EVERY);
     await_truth(world);
-    let most = world.machines.now + grace(world, true);
-    world.run_while(most, |world| world.checkers.members_apart().is_none());
+    let max = world.machines.now + grace(world, true);
+    world.run_while(max, |world| world.checkers.members_apart().is_none());
     if let Some(what) = world.checkers.members_apart() {
         world.report_violation(members_converged::NAME, format!("after a split: {what}"));
     }

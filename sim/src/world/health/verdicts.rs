@@ -5,12 +5,12 @@ use std::fmt;
 use driftless_core::engine::{Health, Judge, Obstacle, Outlook};
 use driftless_core::{Engine, Index, Keyspace, PartitionId, Role};
 
+use crate::coverage::rare::Rare;
+use crate::hardware::queue::Time;
 use crate::machines::Machines;
 use crate::machines::side::Side;
 use crate::machines::tracing::id_of;
 use crate::options::Options;
-use crate::queue::Time;
-use crate::rare::Rare;
 
 /// The keyspace for which a node judges its readiness.
 const KEYSPACE: Keyspace = Keyspace(0);

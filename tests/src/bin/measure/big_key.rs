@@ -17,9 +17,9 @@ use crate::types::Filler;
 
 const NODES: usize = 3;
 /// Goal for the longest PING.
-const MOST: Duration = Duration::from_millis(50);
+const MAX: Duration = Duration::from_millis(50);
 /// Goal for the processor time of a turn.
-const MOST_TURN: Duration = Duration::from_millis(5);
+const MAX_TURN: Duration = Duration::from_millis(5);
 /// Bytes of a large value.
 const VALUE: usize = 1_000_000;
 /// The pause between two PINGs.
@@ -110,10 +110,10 @@ pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     drop(table);
     println!(
         "the longest PING took {longest:.1?}; goal {}",
-        goal(format!("{MOST:?}"), longest <= MOST)
+        goal(format!("{MAX:?}"), longest <= MAX)
     );
-    let most = goal(format!("{MOST_TURN:?}"), longest_turn <= MOST_TURN);
-    println!("the longest turn took {longest_turn:.1?} of processor time; goal {most}");
+    let max = goal(format!("{MAX_TURN:?}"), longest_turn <= MAX_TURN);
+    println!("the longest turn took {longest_turn:.1?} of processor time; goal {max}");
     Ok(())
 }
 
@@ -155,13 +155,13 @@ fn open(url: &str) -> Result<Connection, Failure> {
     Ok(connection)
 }
 
-/// Sends a command and reads its whole answer.
+/// Sends a command and reads its whole reply.
 fn carry_out(words: &[&str], connection: &mut Connection) -> Result<(), Failure> {
     let mut command = cmd(words[0]);
     command.arg(&words[1..]);
-    let answer: redis::Value = command.query(connection)?;
-    drop(answer);
-    // The removal of large values goes on after the answer.
+    let reply: redis::Value = command.query(connection)?;
+    drop(reply);
+    // The removal of large values goes on after the reply.
     pause(Duration::from_secs(1));
     Ok(())
 }

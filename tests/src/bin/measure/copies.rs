@@ -12,8 +12,8 @@ use crate::costs::speed_of;
 use crate::redis_server::version_of;
 
 /// The limits, as multiples of the bytes of all values.
-const MOST_COPIED: f64 = 3.0;
-const MOST_WRITTEN: f64 = 1.5;
+const MAX_COPIED: f64 = 3.0;
+const MAX_WRITTEN: f64 = 1.5;
 const VALUE_BYTES: u64 = 4096;
 
 #[derive(clap::Args, Debug)]
@@ -38,7 +38,7 @@ pub(crate) fn run(&Copies { keys, requests }: &Copies) -> Result<(), Failure> {
     let plain = Cluster::start(1, &["--fsync", "never"]);
     load(&plain)?;
     let written = written_bytes(plain.process(0)) as f64 / payload;
-    println!("bytes written to disk: {written:.2} times the values; the limit is {MOST_WRITTEN}");
+    println!("bytes written to disk: {written:.2} times the values; the limit is {MAX_WRITTEN}");
 
     let mut counted = under_valgrind(
         r#"--tool=dhat --mode=copy --dhat-out-file="$0.out""#,
@@ -49,9 +49,9 @@ pub(crate) fn run(&Copies { keys, requests }: &Copies) -> Result<(), Failure> {
     load(&counted)?;
     counted.stop(0);
     let copied = total_of(&counted.log(0)).ok_or("Valgrind has printed no total")? as f64 / payload;
-    println!("bytes copied in memory: {copied:.2} times the values; the limit is {MOST_COPIED}");
+    println!("bytes copied in memory: {copied:.2} times the values; the limit is {MAX_COPIED}");
 
-    let is_within = written <= MOST_WRITTEN && copied <= MOST_COPIED;
+    let is_within = written <= MAX_WRITTEN && copied <= MAX_COPIED;
     is_within.then_some(()).ok_or("a count is above its limit".into())
 }
 

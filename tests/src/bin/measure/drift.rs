@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cluster::Cluster;
 use driftless_tests::info::{Info, connect};
 use driftless_tests::ulimit;
@@ -72,10 +72,10 @@ impl Drift {
             let height = 1.0 - (phase / self.seconds as f64 % 2.0 - 1.0).abs();
             let info = Info::ask(&cluster.url(0))?;
             // A cache makes its own room, so there the client only forgets keys.
-            let most = info.number("maxmemory") / 10 * if is_store { 9 } else { 7 };
+            let max = info.number("maxmemory") / 10 * if is_store { 9 } else { 7 };
             let used =
                 if is_store { info.number("driftless_memory_counted") } else { client.bytes() };
-            client.drop_keys(used.saturating_sub(most) as usize, is_store)?;
+            client.drop_keys(used.saturating_sub(max) as usize, is_store)?;
             client.write((SMALLEST * (LARGEST / SMALLEST).powf(height)) as usize)?;
             slowest = slowest.max(at.elapsed());
             pause((Duration::from_secs(1) / self.megabytes).saturating_sub(at.elapsed()));
@@ -83,7 +83,7 @@ impl Drift {
         if is_store {
             client.check()?;
         }
-        let peak = (0..cluster.len()).map(|at| cluster.most_memory(at)).max().unwrap_or(0);
+        let peak = (0..cluster.len()).map(|at| cluster.max_memory(at)).max().unwrap_or(0);
         let backups = Info::ask(&cluster.url(0))?.number("rdb_saves");
         let line = format!(
             "{} writes, {backups} backups by node 1, peak memory {} MB, slowest pipeline {slowest:.1?}",
@@ -114,8 +114,8 @@ impl Pool {
         self.bytes += key.len;
     }
 
-    fn take(&mut self, chance: &mut Chance) -> Option<Stored> {
-        let at = (!self.keys.is_empty()).then(|| below(chance, self.keys.len()))?;
+    fn take(&mut self, rng: &mut Rng) -> Option<Stored> {
+        let at = (!self.keys.is_empty()).then(|| below(rng, self.keys.len()))?;
         self.bytes -= self.keys[at].len;
         Some(self.keys.swap_remove(at))
     }
@@ -123,7 +123,7 @@ impl Pool {
 
 struct Client {
     server: Connection,
-    chance: Chance,
+    rng: Rng,
     /// One key in twelve is read often, and stays for long.
     lasting: Pool,
     passing: Pool,
@@ -132,8 +132,8 @@ struct Client {
 
 impl Client {
     fn new(server: Connection) -> Self {
-        let chance = Chance::new(Seed::from_number(1), 0);
-        Self { server, chance, lasting: Pool::default(), passing: Pool::default(), writes: 0 }
+        let rng = Rng::new(Seed::from_number(1), 0);
+        Self { server, rng, lasting: Pool::default(), passing: Pool::default(), writes: 0 }
     }
 
     fn bytes(&self) -> u64 {
@@ -142,30 +142,30 @@ impl Client {
 
     /// Writes values of about this size. A third of them replace others.
     fn write(&mut self, size: usize) -> Result<(), Failure> {
-        let Self { server, chance, lasting, passing, writes } = self;
+        let Self { server, rng, lasting, passing, writes } = self;
         let mut pipeline = redis::pipe();
         let value = vec![b'v'; size];
         for _ in 0..BATCH_WRITES.min(BATCH_BYTES / size) {
             *writes += 1;
-            let replaced = chance.chance(1, 3).then(|| passing.take(chance)).flatten();
+            let replaced = rng.chance(1, 3).then(|| passing.take(rng)).flatten();
             let number = replaced.map_or(*writes, |it| it.number);
-            let len = size - below(chance, size / 8);
+            let len = size - below(rng, size / 8);
             pipeline.set(number, &value[..len]);
-            let pool = if chance.chance(1, 12) { &mut *lasting } else { &mut *passing };
+            let pool = if rng.chance(1, 12) { &mut *lasting } else { &mut *passing };
             pool.add(Stored { number, len });
         }
         for _ in 0..BATCH_WRITES.min(lasting.keys.len()) {
-            pipeline.strlen(lasting.keys[below(chance, lasting.keys.len())].number);
+            pipeline.strlen(lasting.keys[below(rng, lasting.keys.len())].number);
         }
         Ok(pipeline.exec(server)?)
     }
 
     fn drop_keys(&mut self, mut bytes: usize, deletes: bool) -> Result<(), Failure> {
-        let Self { server, chance, lasting, passing, .. } = self;
+        let Self { server, rng, lasting, passing, .. } = self;
         let mut numbers = Vec::new();
         while bytes > 0 {
             let pool = if lasting.bytes > passing.bytes { &mut *lasting } else { &mut *passing };
-            let Some(Stored { number, len }) = pool.take(chance) else { break };
+            let Some(Stored { number, len }) = pool.take(rng) else { break };
             numbers.push(number);
             bytes = bytes.saturating_sub(len);
         }
@@ -191,6 +191,6 @@ impl Client {
     }
 }
 
-fn below(chance: &mut Chance, end: usize) -> usize {
-    chance.up_to(end as u64 - 1) as usize
+fn below(rng: &mut Rng, end: usize) -> usize {
+    rng.up_to(end as u64 - 1) as usize
 }

@@ -143,9 +143,9 @@ fn words(count: usize) -> Vec<String> {
 }
 
 /// Drops the parts of XINFO that show how a stream is stored, or that only Redis 8 has.
-fn without_internals(answer: Value) -> Value {
+fn without_internals(reply: Value) -> Value {
     const INTERNAL: [&str; 5] = ["radix-tree-", "idmp-", "pids-", "iids-", "nacked-"];
-    let Value::Array(values) = answer else { return answer };
+    let Value::Array(values) = reply else { return reply };
     let mut values = values.into_iter();
     let mut kept = Vec::new();
     while let Some(value) = values.next() {
@@ -172,14 +172,14 @@ fn send(connection: &mut Connection, line: &str) -> RedisResult<Value> {
     command(line).query(connection)
 }
 
-/// An answer without what may differ: the order of sets and hashes.
-pub(crate) fn comparable(line: &str, answer: Value) -> Vec<String> {
+/// A reply without what may differ: the order of sets and hashes.
+pub(crate) fn comparable(line: &str, reply: Value) -> Vec<String> {
     let together = match line {
         "SMEMBERS k" => 1,
         "HGETALL k" => 2,
-        _ => return vec![format!("{:?}", without_internals(answer))],
+        _ => return vec![format!("{:?}", without_internals(reply))],
     };
-    let elements = answer.into_sequence().unwrap_or_default();
+    let elements = reply.into_sequence().unwrap_or_default();
     let mut all: Vec<String> = elements.chunks(together).map(|it| format!("{it:?}")).collect();
     all.sort_unstable();
     all

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cluster::Cluster;
 use driftless_tests::http::get;
 use driftless_tests::info::{Info, connect};
@@ -39,9 +39,9 @@ pub(crate) struct Eviction {
 }
 
 /// The most memory of a process, relative to its limit.
-const MOST_RESIDENT: f64 = 1.1;
+const MAX_RESIDENT: f64 = 1.1;
 /// The most points by which the hit rate may be below that of Redis.
-const MOST_POINTS: f64 = 3.0;
+const MAX_POINTS: f64 = 3.0;
 /// Keys that the client reads at a time.
 const BATCH: usize = 500;
 /// How often replicas compare their digests.
@@ -80,11 +80,11 @@ pub(crate) fn run(arguments: &Eviction) -> Result<(), Failure> {
     }
     table.row(&["redis".into(), theirs.keys.to_string(), format!("{:.1}", theirs.percent)]);
     check_replicas(&cluster)?;
-    if worst > MOST_RESIDENT {
-        return Err(format!("a node held more than {MOST_RESIDENT} times its limit").into());
+    if worst > MAX_RESIDENT {
+        return Err(format!("a node held more than {MAX_RESIDENT} times its limit").into());
     }
-    if ours.percent < theirs.percent - MOST_POINTS {
-        return Err(format!("the hit rate is more than {MOST_POINTS} points below Redis's").into());
+    if ours.percent < theirs.percent - MAX_POINTS {
+        return Err(format!("the hit rate is more than {MAX_POINTS} points below Redis's").into());
     }
     Ok(())
 }
@@ -127,13 +127,13 @@ impl Client {
 
     /// Asks each server for the same keys, until it has written its share.
     fn play(&self, server: &mut Connection) -> Result<Outcome, Failure> {
-        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let mut rng = Rng::new(Seed::from_number(1), 0);
         let mut written = 0;
         let mut batches = 0;
         let mut hits = 0;
         let mut keys = 0;
         while written < self.sums.len() {
-            let asked: Vec<_> = (0..BATCH).map(|_| self.draw(&mut chance)).collect();
+            let asked: Vec<_> = (0..BATCH).map(|_| self.draw(&mut rng)).collect();
             let mut reads = redis::pipe();
             for key in &asked {
                 reads.strlen(name(*key));
@@ -171,9 +171,9 @@ impl Client {
         if writes.is_empty() { Ok(()) } else { Ok(writes.exec(server)?) }
     }
 
-    fn draw(&self, chance: &mut Chance) -> usize {
+    fn draw(&self, rng: &mut Rng) -> usize {
         let all = self.sums.last().copied().unwrap_or_default();
-        let point = all * (chance.bits() as f64 / u64::MAX as f64);
+        let point = all * (rng.bits() as f64 / u64::MAX as f64);
         self.sums.partition_point(|sum| *sum < point)
     }
 }

@@ -12,7 +12,7 @@ use redis::cmd;
 use crate::Failure;
 use crate::harness::Program;
 use crate::redis_server::{RedisServer, version_of};
-use crate::restart::{PATIENCE, time_to_serve};
+use crate::restart::{TIMEOUT, time_to_serve};
 use crate::table::{Table, goal};
 
 /// Each kind of keys, with the script that writes the key number `i`.
@@ -33,7 +33,7 @@ const KINDS: [(&str, &str); 2] = [
     ),
 ];
 /// The goal for a first load, relative to Redis.
-const MOST_RATIO: f64 = 1.5;
+const MAX_RATIO: f64 = 1.5;
 /// With a rule, Driftless stores its keys. No run lasts long enough for a save.
 const DURABLE: [&str; 2] = ["--save", "86400 1"];
 
@@ -81,14 +81,14 @@ pub(crate) fn run(&FirstLoad { keys, rounds, ref program }: &FirstLoad) -> Resul
         worst = worst.max(first / redis);
         fs::remove_file(&dump)?;
     }
-    println!("The goal for a first load is {}", goal(MOST_RATIO, worst <= MOST_RATIO));
+    println!("The goal for a first load is {}", goal(MAX_RATIO, worst <= MAX_RATIO));
     Ok(())
 }
 
 fn write_dump(file: &Path, script: &str, keys: u64) -> Result<(), Failure> {
     let redis = RedisServer::start_with(file)?;
     let mut connection = connect(&format!("redis://{}/", redis.address()))?;
-    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(TIMEOUT))?;
     cmd("EVAL").arg(format!("for i = 1, {keys} do {script} end")).arg(0).exec(&mut connection)?;
     Ok(cmd("SAVE").exec(&mut connection)?)
 }

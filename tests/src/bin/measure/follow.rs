@@ -268,7 +268,7 @@ fn write(writes: &Writes, seed: u64, connection: &mut Connection) -> redis::Redi
     let mut bytes = Vec::new();
     let series = writes.series(seed);
     for words in &series {
-        driftless::answer::put_command(&mut bytes, words);
+        driftless::reply::put_command(&mut bytes, words);
     }
     for line in AFTER_SERIES {
         bytes.extend(command(&line.replace('#', &seed.to_string())).get_packed_command());

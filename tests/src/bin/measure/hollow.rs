@@ -1,5 +1,5 @@
 //! `measure hollow`: servers without a store. They use the same libraries as the node, read the
-//! same requests and write the same answers. So the difference to the node is the cost of the
+//! same requests and write the same replies. So the difference to the node is the cost of the
 //! node's own code.
 
 use std::io::{Read as _, Write as _, stdin, stdout};
@@ -26,23 +26,23 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
 use crate::Failure;
-use crate::doors::VALUE;
+use crate::protocols::VALUE;
 
 /// The protocol of a server.
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
-pub(crate) enum Door {
+pub(crate) enum Protocol {
     Http,
     Grpc,
 }
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Hollow {
-    door: Door,
+    protocol: Protocol,
 }
 
 /// Serves until its input ends. Prints its port first.
 pub(crate) fn run(arguments: &Hollow) -> Result<(), Failure> {
-    let door = arguments.door;
+    let protocol = arguments.protocol;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
@@ -53,25 +53,25 @@ pub(crate) fn run(arguments: &Hollow) -> Result<(), Failure> {
             let _ = stdin().read_to_end(&mut Vec::new());
             std::process::exit(0);
         });
-        let router = match door {
-            Door::Http => Router::new().route("/get/{*key}", get(by_http)),
-            Door::Grpc => Routes::new(KvServer::new(Nothing)).prepare().into_axum_router(),
+        let router = match protocol {
+            Protocol::Http => Router::new().route("/get/{*key}", get(by_http)),
+            Protocol::Grpc => Routes::new(KvServer::new(Nothing)).prepare().into_axum_router(),
         };
         loop {
             let (stream, _) = listener.accept().await?;
             stream.set_nodelay(true)?;
-            tokio::spawn(serve(door, stream, router.clone()));
+            tokio::spawn(serve(protocol, stream, router.clone()));
         }
     })
 }
 
-async fn serve(door: Door, stream: TcpStream, router: Router) {
+async fn serve(protocol: Protocol, stream: TcpStream, router: Router) {
     let stream = TokioIo::new(stream);
     let service = TowerToHyperService::new(router);
     // A client closes its connection when the measurement ends.
-    match door {
-        Door::Http => drop(http1::Builder::new().serve_connection(stream, service).await),
-        Door::Grpc => {
+    match protocol {
+        Protocol::Http => drop(http1::Builder::new().serve_connection(stream, service).await),
+        Protocol::Grpc => {
             let builder = http2::Builder::new(TokioExecutor::new());
             drop(builder.serve_connection(stream, service).await);
         }
@@ -142,9 +142,9 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub(crate) fn start(door: &str) -> Result<Self, Failure> {
+    pub(crate) fn start(protocol: &str) -> Result<Self, Failure> {
         let mut child = Command::new(std::env::current_exe()?)
-            .args(["hollow", door])
+            .args(["hollow", protocol])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;

@@ -15,11 +15,11 @@ use crate::table::{Table, goal};
 
 const NODES: usize = 3;
 /// Goal for the processor time of an idle node, in percent of a core.
-const MOST_PROCESSOR: f64 = 2.0;
+const MAX_PROCESSOR: f64 = 2.0;
 /// Limit of the messages that an idle node receives from the others in a second.
-const MOST_MESSAGES: f64 = 20.0;
+const MAX_MESSAGES: f64 = 20.0;
 /// Goal for the processor time that clients in BLPOP add, in percent of a core.
-const MOST_FOR_BLOCKED: f64 = 0.1;
+const MAX_FOR_BLOCKED: f64 = 0.1;
 /// Open files of a node besides connections of clients.
 const OTHER_FILES: u64 = 200;
 /// A cluster is settled after this many seconds without a change of leaders.
@@ -57,8 +57,8 @@ struct Reading {
 pub(crate) fn run(arguments: &Idle) -> Result<(), Failure> {
     allow_files(arguments.connections + OTHER_FILES)?;
     let partitions = arguments.partitions.to_string();
-    let most = (arguments.connections + OTHER_FILES).to_string();
-    let cluster = Cluster::start(NODES, &["--partitions", &partitions, "--max-clients", &most]);
+    let max = (arguments.connections + OTHER_FILES).to_string();
+    let cluster = Cluster::start(NODES, &["--partitions", &partitions, "--max-clients", &max]);
     println!(
         "{NODES} nodes, {partitions} partitions on each, {} idle connections to each, {} s",
         arguments.connections, arguments.seconds
@@ -90,9 +90,9 @@ pub(crate) fn run(arguments: &Idle) -> Result<(), Failure> {
     let blocked = measure(&cluster, &table, arguments, "BLPOP")?;
     drop(holders);
     let more = blocked.iter().zip(&idle).map(|(blocked, idle)| blocked - idle);
-    let most = more.fold(0.0, f64::max);
-    let wanted = goal(format!("{MOST_FOR_BLOCKED} %"), most <= MOST_FOR_BLOCKED);
-    println!("clients in BLPOP add {most:.2} % of a core at most; goal {wanted}");
+    let max = more.fold(0.0, f64::max);
+    let wanted = goal(format!("{MAX_FOR_BLOCKED} %"), max <= MAX_FOR_BLOCKED);
+    println!("clients in BLPOP add {max:.2} % of a core at most; goal {wanted}");
     Ok(())
 }
 
@@ -117,9 +117,9 @@ fn measure(
             (at + 1).to_string(),
             clients_are.to_owned(),
             format!("{processor:.2} %"),
-            goal(format!("{MOST_PROCESSOR} %"), processor < MOST_PROCESSOR),
+            goal(format!("{MAX_PROCESSOR} %"), processor < MAX_PROCESSOR),
             format!("{messages:.1}"),
-            format!("{MOST_MESSAGES}"),
+            format!("{MAX_MESSAGES}"),
             entries.to_string(),
             format!("{} MiB", resident_bytes(cluster.process(at)) >> 20),
             clients.to_string(),
@@ -127,7 +127,7 @@ fn measure(
         if clients < arguments.connections {
             return Err(format!("node {} has closed connections that were idle", at + 1).into());
         }
-        if messages >= MOST_MESSAGES || entries > 0 {
+        if messages >= MAX_MESSAGES || entries > 0 {
             return Err("an idle node does more than it may".into());
         }
         used.push(processor);
@@ -238,9 +238,9 @@ pub(crate) fn hold(arguments: &Hold) -> Result<(), Failure> {
         let mut stream = TcpStream::connect(arguments.address)?;
         stream.set_read_timeout(Some(Duration::from_secs(30)))?;
         stream.write_all(PING)?;
-        let mut answer = [0; PONG.len()];
-        stream.read_exact(&mut answer)?;
-        if answer != PONG {
+        let mut reply = [0; PONG.len()];
+        stream.read_exact(&mut reply)?;
+        if reply != PONG {
             return Err("PING was not answered".into());
         }
         held.push(stream);

@@ -8,8 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use driftless_core::rng::{Chance, Seed};
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_core::rng::{Rng, Seed};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::info::connect;
 use redis::{Connection, cmd, pipe};
 
@@ -80,13 +80,13 @@ impl Instructions {
             let mut client = connect(&node.url(0)).ok()?;
             cmd("DEL").arg("none").exec(&mut client).ok().map(|()| client)
         });
-        client.set_read_timeout(Some(PATIENCE))?;
+        client.set_read_timeout(Some(TIMEOUT))?;
         // Under Valgrind, a busy machine makes every command slow.
         cmd("CONFIG").arg(&["SET", "slowlog-log-slower-than", "60000000"]).exec(&mut client)?;
-        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        let rng = &mut Rng::new(Seed::from_number(1), 0);
         if load.is_read() {
             let fill = Load { name: "set", ..load }.command(&mut client)?;
-            send(&mut client, &fill, REQUESTS, chance)?;
+            send(&mut client, &fill, REQUESTS, rng)?;
         }
         let command = load.command(&mut client)?;
         let requests = REQUESTS / load.weight();
@@ -94,7 +94,7 @@ impl Instructions {
             Command::new("callgrind_control").args([flag, &node.process(0).to_string()]).output()
         };
         control("--zero")?;
-        send(&mut client, &command, requests, chance)?;
+        send(&mut client, &command, requests, rng)?;
         control("--dump")?;
         let profile = fs::read_to_string(script.with_extension("out.1"))?;
         if let Some(folder) = &self.profiles {
@@ -111,14 +111,14 @@ fn send(
     client: &mut Connection,
     command: &str,
     requests: u64,
-    chance: &mut Chance,
+    rng: &mut Rng,
 ) -> Result<(), Failure> {
     assert!(requests.is_multiple_of(DEPTH), "all pipelines are full");
     for _ in 0..requests / DEPTH {
         let mut pipeline = pipe();
         for _ in 0..DEPTH {
             let words = command.split(' ').map(|word| match word.strip_suffix(RANDOM) {
-                Some(prefix) => format!("{prefix}{:012}", chance.up_to(KEYS - 1)),
+                Some(prefix) => format!("{prefix}{:012}", rng.up_to(KEYS - 1)),
                 None => word.to_owned(),
             });
             let words: Vec<String> = words.collect();

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::info::connect;
 use redis::{Cmd, Connection, RedisResult, cmd};
 
@@ -64,7 +64,7 @@ fn names(numbers: Range<usize>) -> impl Iterator<Item = String> {
 }
 
 fn fill(connection: &mut Connection, count: usize) -> RedisResult<()> {
-    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(TIMEOUT))?;
     until("the node serves", || cmd("DBSIZE").exec(connection).ok());
     (0..count).step_by(AT_ONCE).try_for_each(|first| {
         let pairs: Vec<_> = names(first..count).take(AT_ONCE).map(|it| (it, &[b'x'; 64])).collect();

@@ -6,7 +6,6 @@ mod beside_redis;
 mod big_key;
 mod copies;
 mod costs;
-mod doors;
 mod drift;
 mod dump_restore;
 mod elastic;
@@ -25,6 +24,7 @@ mod key_range;
 mod loads;
 mod machine;
 mod power_cuts;
+mod protocols;
 mod proxied;
 mod publish_cost;
 mod rdb_files;
@@ -170,7 +170,8 @@ enum Command {
     /// Runs the same programs in our Lua and in redis-server, and compares the answers.
     SameLua(same_lua::SameLua),
     /// Measures the processor time of a request by each protocol.
-    Doors(doors::Doors),
+    #[command(name = "doors")]
+    Protocols(protocols::Protocols),
     /// Servers without a store: a part of `doors`, in a process of its own.
     #[command(hide = true)]
     Hollow(hollow::Hollow),
@@ -299,7 +300,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Types(arguments) => types::run(&arguments),
         Command::SameAsRedis(arguments) => same_as_redis::run(&arguments),
         Command::SameLua(arguments) => same_lua::run(&arguments),
-        Command::Doors(arguments) => doors::run(&arguments),
+        Command::Protocols(arguments) => protocols::run(&arguments),
         Command::Hollow(arguments) => hollow::run(&arguments),
         Command::Idle(arguments) => idle::run(&arguments),
         Command::Hold(arguments) => idle::hold(&arguments),

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::info::connect;
 use redis::{Commands as _, Connection};
@@ -119,7 +119,7 @@ pub(crate) fn run(arguments: &PowerCuts) -> Result<(), Failure> {
         "keys",
     ];
     let table = Table::new(&headings, u64::from(tries) * PROMISES.len() as u64);
-    let mut chance = Chance::new(Seed::from_number(seed), 0);
+    let mut rng = Rng::new(Seed::from_number(seed), 0);
     for (fsync, keeps) in PROMISES {
         let volume = Volume::new()?;
         let mut cluster = Cluster::start_on(Some(&volume.at), nodes, &["--fsync", fsync]);
@@ -127,7 +127,7 @@ pub(crate) fn run(arguments: &PowerCuts) -> Result<(), Failure> {
         for number in 1..=tries {
             table.doing("under load");
             let load = Load::start(arguments, &cluster, number);
-            pause(Duration::from_nanos(chance.up_to(MOMENTS.as_nanos() as u64)));
+            pause(Duration::from_nanos(rng.up_to(MOMENTS.as_nanos() as u64)));
             let cut = Instant::now();
             volume.lose_power()?;
             (0..nodes).for_each(|at| cluster.kill(at));

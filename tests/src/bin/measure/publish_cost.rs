@@ -19,7 +19,7 @@ const MESSAGES: u64 = 300_000;
 /// Numbers of subscribers.
 const SUBSCRIBERS: [usize; 2] = [0, 10];
 /// Goal for the ratio to Redis.
-const MOST: f64 = 1.3;
+const MAX: f64 = 1.3;
 
 /// Prints a table.
 pub(crate) fn run(program: &Program, rounds: u32) -> Result<(), Failure> {
@@ -51,7 +51,7 @@ pub(crate) fn run(program: &Program, rounds: u32) -> Result<(), Failure> {
             format!("{redis:.2}"),
             format!("{own:.2}"),
             format!("{:.2}", own / redis),
-            goal(format!("{MOST:.2}"), own / redis <= MOST),
+            goal(format!("{MAX:.2}"), own / redis <= MAX),
         ]);
     }
     Ok(())

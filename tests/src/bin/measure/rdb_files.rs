@@ -89,19 +89,19 @@ fn showing(number: usize) -> Vec<&'static str> {
     [TYPES[number % TYPES.len()].1, &["PEXPIRETIME k"]].concat()
 }
 
-/// Runs the lines of some keys, and passes on no answer.
+/// Runs the lines of some keys, and passes on no reply.
 pub(crate) fn ask(
     connection: &mut Connection,
     numbers: std::ops::Range<usize>,
     lines: fn(usize) -> Vec<&'static str>,
 ) -> Result<(), Failure> {
     numbers.clone().step_by(BATCH).try_for_each(|first| {
-        answers(connection, first..numbers.end.min(first + BATCH), lines).map(drop)
+        replies(connection, first..numbers.end.min(first + BATCH), lines).map(drop)
     })
 }
 
-/// The answers to the lines of some keys, each with the number of its key.
-fn answers(
+/// The replies to the lines of some keys, each with the number of its key.
+fn replies(
     connection: &mut Connection,
     numbers: std::ops::Range<usize>,
     lines: fn(usize) -> Vec<&'static str>,
@@ -113,15 +113,15 @@ fn answers(
         let line = line.replacen(" k", " key:#", 1).replace('#', &number.to_string());
         pipeline.add_command(command(&line));
     }
-    let answers: Vec<Value> = pipeline.query(connection)?;
-    Ok(all.iter().zip(answers).map(|((at, line), it)| (*at, comparable(line, it))).collect())
+    let replies: Vec<Value> = pipeline.query(connection)?;
+    Ok(all.iter().zip(replies).map(|((at, line), it)| (*at, comparable(line, it))).collect())
 }
 
 fn compare(one: &mut Connection, other: &mut Connection, keys: usize) -> Result<(), Failure> {
     for first in (0..keys).step_by(BATCH) {
         let numbers = first..keys.min(first + BATCH);
-        let wanted = answers(one, numbers.clone(), showing)?;
-        let found = answers(other, numbers, showing)?;
+        let wanted = replies(one, numbers.clone(), showing)?;
+        let found = replies(other, numbers, showing)?;
         if let Some((wanted, found)) = wanted.iter().zip(&found).find(|(a, b)| a != b) {
             return Err(format!("key:{} has {:?}, not {:?}", wanted.0, found.1, wanted.1).into());
         }

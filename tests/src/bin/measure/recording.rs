@@ -11,7 +11,7 @@ use crate::redis_server::version_of;
 use crate::table::{Table, goal};
 
 /// The goal for the ratio.
-const MOST: f64 = 1.1;
+const MAX: f64 = 1.1;
 /// The commands, and how many are in flight.
 const LOADS: [(&str, u64); 4] = [("set", 16), ("get", 16), ("set", 1), ("get", 1)];
 
@@ -56,7 +56,7 @@ fn measure(arguments: &Recording, plain: &Cluster, folder: &Path) -> Result<(), 
             format!("{plain:.2}"),
             format!("{recording:.2}"),
             format!("{:.2}", recording / plain),
-            goal(MOST, recording / plain <= MOST),
+            goal(MAX, recording / plain <= MAX),
         ]);
     }
     let log = recorded.log(0);

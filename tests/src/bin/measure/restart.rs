@@ -14,7 +14,7 @@ use crate::table::{goal, pause};
 /// Commands in one pipeline.
 const AT_ONCE: usize = 1_000;
 /// The longest time that a server may load its keys.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(10);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Restart {
@@ -33,7 +33,7 @@ pub(crate) fn run(&Restart { keys }: &Restart) -> Result<(), Failure> {
     let redis = RedisServer::start_with(&file)?;
     fill(&url_of(&redis), keys)?;
     let mut connection = connect(&url_of(&redis))?;
-    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(TIMEOUT))?;
     cmd("SAVE").exec(&mut connection)?;
     drop(redis);
     let redis = RedisServer::start_with(&file)?;
@@ -70,7 +70,7 @@ pub(crate) fn time_to_serve(url: &str, process: u32, keys: u64) -> Result<f64, F
         match connect(url).and_then(|mut it| cmd("DBSIZE").query::<u64>(&mut it)) {
             Ok(count) if count == keys => return Ok(processor_time(process).as_secs_f64()),
             Ok(count) => return Err(format!("{count} of {keys} keys are back").into()),
-            Err(error) if begun.elapsed() > PATIENCE => return Err(error.into()),
+            Err(error) if begun.elapsed() > TIMEOUT => return Err(error.into()),
             Err(_) => pause(Duration::from_millis(50)),
         }
     }

@@ -136,12 +136,12 @@ fn refuse_stranger(cluster: &Cluster) -> String {
 /// Asks a new node to finish the upgrade. It must refuse, and name the next old node.
 fn expect_old_node(cluster: &Cluster, at: usize) -> Result<(), Failure> {
     let mut client = connect(&url(cluster, at))?;
-    let answer = until("the new node hears all others", || {
-        let answer = cmd("RING").arg("UPGRADE").exec(&mut client);
-        Some(format!("{answer:?}")).filter(|answer| !answer.contains("is silent"))
+    let reply = until("the new node hears all others", || {
+        let reply = cmd("RING").arg("UPGRADE").exec(&mut client);
+        Some(format!("{reply:?}")).filter(|reply| !reply.contains("is silent"))
     });
-    if !answer.contains(&format!("node {} speaks level", at + 2)) {
-        return Err(format!("with old nodes, `ring upgrade` gave {answer}").into());
+    if !reply.contains(&format!("node {} speaks level", at + 2)) {
+        return Err(format!("with old nodes, `ring upgrade` gave {reply}").into());
     }
     Ok(())
 }

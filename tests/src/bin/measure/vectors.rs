@@ -6,7 +6,7 @@ use std::hint::black_box;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::info::connect;
 use redis::{Connection, RedisResult, cmd};
 
@@ -64,7 +64,7 @@ impl Vectors {
     }
 
     fn fill(&self, connection: &mut Connection) -> RedisResult<()> {
-        connection.set_read_timeout(Some(PATIENCE))?;
+        connection.set_read_timeout(Some(TIMEOUT))?;
         until("the node serves", || cmd("DBSIZE").exec(connection).ok());
         let dimensions = self.dimensions;
         let definition = format!(

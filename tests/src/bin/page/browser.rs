@@ -61,9 +61,9 @@ impl Browser {
     fn ask(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let kind = [("content-type", "application/json")];
-        let answer = request(self.address, method, path, &kind, body.as_bytes());
-        let mut said = answer.json();
-        assert_eq!(answer.status, 200, "{method} {path}: {said}");
+        let reply = request(self.address, method, path, &kind, body.as_bytes());
+        let mut said = reply.json();
+        assert_eq!(reply.status, 200, "{method} {path}: {said}");
         said["value"].take()
     }
 

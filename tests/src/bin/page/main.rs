@@ -1,13 +1,13 @@
 //! Checks the web page of a cluster in a real browser, in each of its states, and the page of a
 //! simulated run. `tests/page.sh` finds the browser.
 
-mod answers;
 mod backups;
 mod browser;
 mod indexes;
 mod keys;
 mod outages;
 mod portrait;
+mod replies;
 mod tabs;
 mod tls;
 mod trace;
@@ -45,7 +45,7 @@ type Check = fn(&Browser, &Path);
 const CHECKS: [(&str, Check); 7] = [
     ("trace", trace::check),
     ("outages", empty_then_healthy_then_broken),
-    ("answers", answers::check),
+    ("answers", replies::check),
     ("backups", backups::check),
     ("indexes", indexes::check),
     ("password", whoever_has_no_password),

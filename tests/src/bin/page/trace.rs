@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use driftless_core::NodeId;
 use driftless_sim::draw::draw;
-use driftless_sim::queue::{MS, SECOND};
+use driftless_sim::hardware::queue::{MS, SECOND};
 use driftless_sim::run::run_traced;
 use driftless_sim::scenario::replay_traced;
 use driftless_sim::trace::{Filter, Kind, Party, Trace};
@@ -16,7 +16,7 @@ use crate::state;
 
 /// A page of this number of events has at most this number of bytes.
 const EVENTS: usize = 100_000;
-const MOST_BYTES: usize = 3_000_000;
+const MAX_BYTES: usize = 3_000_000;
 
 /// Its last line fails.
 const STORY: &str = "cluster nodes=3 seed=7
@@ -99,7 +99,7 @@ fn a_long_run(browser: &Browser, pictures: &Path) {
     filter.until = Some(until);
     let page = trace.page("a long run", &[], &filter);
     println!("the page of {EVENTS} events has {} bytes", page.len());
-    assert!(page.len() <= MOST_BYTES);
+    assert!(page.len() <= MAX_BYTES);
     open(browser, pictures, "trace-long", &page);
 
     let lines = trace.lines(&filter);

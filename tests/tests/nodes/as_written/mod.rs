@@ -15,7 +15,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use driftless_tests::cluster::{PATIENCE, binary};
+use driftless_tests::cluster::{TIMEOUT, binary};
 use serde_json::Value;
 
 /// The working and home folder of a test. Dropping it removes it.
@@ -56,13 +56,13 @@ fn run(command: &mut Command, input: &[u8]) -> String {
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
-/// Sends a line on a new connection. `None` if there is no answer.
+/// Sends a line on a new connection. `None` if there is no reply.
 fn say(address: SocketAddr, line: &str) -> Option<Value> {
     let mut stream = TcpStream::connect(address).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     stream.write_all(format!("{line}\n").as_bytes()).ok()?;
-    let answer = BufReader::new(stream).lines().next()?.ok()?;
-    Some(serde_json::from_str(&answer).expect("an answer is JSON"))
+    let reply = BufReader::new(stream).lines().next()?.ok()?;
+    Some(serde_json::from_str(&reply).expect("an answer is JSON"))
 }
 
 #[track_caller]

@@ -5,11 +5,11 @@
 use std::net::SocketAddr;
 
 use driftless_core::command::spec::flag;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_sim::generate::grammar::{GRAMMAR, Sender};
 use driftless_sim::generate::{Command, Generator, spec_of};
 use driftless_sim::testing::is_full_volume;
-use driftless_tests::cluster::{PATIENCE, until};
+use driftless_tests::cluster::{TIMEOUT, until};
 use driftless_tests::info::connect;
 use redis::{Connection, Value};
 use serde_json::json;
@@ -198,11 +198,11 @@ fn await_verdict(nodes: &mut Nodes, http: u16) {
 }
 
 fn conversations(share: Share) -> Vec<Vec<Command>> {
-    let chance = &mut Chance::new(Seed::from_number(1), 0);
-    let generator = Generator::new(chance, |_| true);
+    let rng = &mut Rng::new(Seed::from_number(1), 0);
+    let generator = Generator::new(rng, |_| true);
     let rows = GRAMMAR.rows.values();
     let rows = rows.filter(|row| matches!(row.sender, Sender::Any | Sender::Fails | Sender::Last));
-    let generated = rows.map(|row| among_keys(generator.of_row(row, chance, YEAR_2100)));
+    let generated = rows.map(|row| among_keys(generator.of_row(row, rng, YEAR_2100)));
     let generated = generated.enumerate().filter_map(|(row, it)| share.has(row).then_some(it));
     generated.chain(CONVERSATIONS.map(|line| line.split("; ").map(words).collect())).collect()
 }
@@ -245,7 +245,7 @@ fn words(line: &str) -> Command {
 
 fn talk(address: SocketAddr, keyspace: u8, commands: &[Command]) -> Vec<(String, String)> {
     let mut connection = connect(&format!("redis://{address}/{keyspace}")).expect("the node runs");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     let shown = |command: &Command| command.join(&b' ').escape_ascii().to_string();
     commands.iter().map(|command| (shown(command), reply(&mut connection, command))).collect()
 }

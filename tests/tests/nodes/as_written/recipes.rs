@@ -106,7 +106,7 @@ impl Nodes {
         self.processes[at] = self.spawn(at);
     }
 
-    /// Repeats a request until it succeeds, and its answer is as wanted.
+    /// Repeats a request until it succeeds, and its reply is as wanted.
     pub(crate) fn until(
         &mut self,
         port: u16,
@@ -117,9 +117,9 @@ impl Nodes {
         let address = self.at(port);
         let json = [("content-type", "application/json")];
         until(request, || {
-            let answer =
+            let reply =
                 Kept::connect(address).ok()?.ask(words[0], words[1], &json, words[2].as_bytes());
-            Some(answer.ok().filter(|answer| answer.status == 200)?.json()).filter(&wanted)
+            Some(reply.ok().filter(|reply| reply.status == 200)?.json()).filter(&wanted)
         })
     }
 

@@ -1,6 +1,6 @@
 //! Commands at the Redis port.
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::command::{Spec, every, may_join};
 use driftless_core::rdb;
@@ -36,17 +36,17 @@ const TESTED_APART: &[&str] = &["move", "restore"];
 fn no_command_of_the_table_ends_a_node() {
     let cluster = small_node(&["--partitions", "4"]);
     for spec in every() {
-        let answers = walk(&cluster, spec);
-        let has_run = |answer: &Answer| match answer {
-            Answer::Error(text) => {
+        let replies = walk(&cluster, spec);
+        let has_run = |reply: &Reply| match reply {
+            Reply::Error(text) => {
                 ["more than", "exceeds", "too many times"].iter().any(|bound| text.contains(bound))
             }
             _ => true,
         };
         let needs_result = DATA.contains(&spec.docs.group) && !ALWAYS_REFUSED.contains(&spec.name);
         assert!(
-            !needs_result || TESTED_APART.contains(&spec.name) || answers.iter().any(has_run),
-            "{} has no request: {answers:?}",
+            !needs_result || TESTED_APART.contains(&spec.name) || replies.iter().any(has_run),
+            "{} has no request: {replies:?}",
             spec.name
         );
     }
@@ -62,21 +62,21 @@ fn no_command_on_eventual_keys_ends_a_node() {
 }
 
 /// Sends the requests of a row, and then the longest many times in a transaction. Returns the
-/// answers to the requests.
-fn walk(cluster: &Cluster, spec: &Spec) -> Vec<Answer> {
-    let mut answers = Vec::new();
+/// replies to the requests.
+fn walk(cluster: &Cluster, spec: &Spec) -> Vec<Reply> {
+    let mut replies = Vec::new();
     let mut client = Client::to(cluster.address(0));
     fill(&mut client, spec);
     for request in requests::of(spec, REPEATS) {
         // A command may change its connection in any way.
         let mut own = Client::to(cluster.address(0));
         own.send(&encoded(&request));
-        let (answer, length) = own.answer();
+        let (reply, length) = own.reply();
         assert!(length <= BOUND + 64, "{} has an answer of {length} bytes", spec.name);
-        if spec.has(WRITE) && !matches!(answer, Answer::Error(_)) {
+        if spec.has(WRITE) && !matches!(reply, Reply::Error(_)) {
             fill(&mut client, spec);
         }
-        answers.push(answer);
+        replies.push(reply);
     }
     if may_join(spec) && spec.name != "watch" || spec.name == "command|docs" {
         let longest = requests::of(spec, 1).into_iter().rev().max_by_key(Vec::len);
@@ -84,7 +84,7 @@ fn walk(cluster: &Cluster, spec: &Spec) -> Vec<Answer> {
         let length = repeat_in_transaction(&mut client, &request);
         assert!(length <= 3 * BOUND, "{} has answers of {length} bytes", spec.name);
     }
-    answers
+    replies
 }
 
 /// Leaves only the key of a command, with one large value. SORT also gets the string, and many
@@ -113,7 +113,7 @@ fn fill(client: &mut Client, spec: &Spec) {
     }
 }
 
-/// Returns the length of the answer to EXEC.
+/// Returns the length of the reply to EXEC.
 fn repeat_in_transaction(client: &mut Client, request: &[String]) -> usize {
     let mut bytes = encoded(&["MULTI"]);
     for time in 0..REPEATS {
@@ -121,7 +121,7 @@ fn repeat_in_transaction(client: &mut Client, request: &[String]) -> usize {
         bytes.extend(encoded(&request.iter().map(own).collect::<Vec<_>>()));
     }
     client.send(&[bytes, encoded(&["EXEC"])].concat());
-    (0..REPEATS + 2).map(|_| client.answer().1).last().expect("EXEC has an answer")
+    (0..REPEATS + 2).map(|_| client.reply().1).last().expect("EXEC has an answer")
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn the_parts_of_a_reply_may_exceed_the_share_of_an_engine() {
     for _ in 0..8 {
         let mut client = Client::to(cluster.address(0));
         assert_eq!(client.call(&command), error("ERR the answer would have more than 16 MB"));
-        assert!(matches!(client.call(&command[..=32]), Answer::Array(all) if all.len() == 32));
+        assert!(matches!(client.call(&command[..=32]), Reply::Array(all) if all.len() == 32));
     }
 }
 
@@ -159,8 +159,8 @@ fn the_parts_of_a_command_share_the_bound() {
         assert_eq!(client.call(&[&["MGET"], &named[..]].concat()), too_long);
     }
     client.run(&["MSET", "a", "1", "b", "2"]);
-    let values = ["1", "2", "2", "1"].map(|value| Answer::Bulk(value.into()));
-    assert_eq!(client.call(&["MGET", "a", "b", "b", "a"]), Answer::Array(values.into()));
+    let values = ["1", "2", "2", "1"].map(|value| Reply::Bulk(value.into()));
+    assert_eq!(client.call(&["MGET", "a", "b", "b", "a"]), Reply::Array(values.into()));
     for command in ["KEYS", "PSUBSCRIBE"] {
         let text =
             "ERR the arguments would take more than 1 MB in the partitions: send fewer at once";
@@ -177,7 +177,7 @@ fn the_parts_of_a_command_share_the_bound() {
         client.run(&["GET", "large"]);
     }
     client.send(&encoded(&["EXEC"]));
-    assert!(client.answer().1 <= 3 * BOUND);
+    assert!(client.reply().1 <= 3 * BOUND);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_payload_that_expands_beyond_the_bound_is_refused() {
     let mut client = Client::to(cluster.address(0));
     client.send(&redis::cmd("RESTORE").arg("k").arg(0).arg(payload).get_packed_command());
     let refusal = error("ERR the write would store or return more than 1 MB; nothing was changed");
-    assert_eq!(client.answer().0, refusal);
+    assert_eq!(client.reply().0, refusal);
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn a_message_for_many_subscriptions_closes_their_client() {
         subscriber.run(&["PSUBSCRIBE", &format!("[c{number}]")]);
     }
     publisher.run(&["PUBLISH", "c", &"x".repeat(LARGE)]);
-    let none = Answer::Integer(0);
+    let none = Reply::Integer(0);
     until("the subscriber is closed", || {
         (publisher.call(&["PUBSUB", "NUMPAT"]) == none).then_some(())
     });
@@ -233,6 +233,6 @@ fn a_write_beyond_the_bound_fails_on_all_replicas_and_after_a_restart() {
         serves(&cluster, at);
         let mut client = Client::to(cluster.address(at));
         client.run(&["READONLY"]);
-        assert_eq!(client.call(&["GET", "result"]), Answer::Bulk(b"as before".into()));
+        assert_eq!(client.call(&["GET", "result"]), Reply::Bulk(b"as before".into()));
     }
 }

@@ -4,9 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
 use std::thread;
 
-use driftless::answer::Answer;
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::{GetRequest, SetRequest};
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, IO_THREADS, until};
 use driftless_tests::http::get;
 use tonic::transport::Channel;
@@ -17,7 +17,7 @@ use crate::bounds::{BOUND, Client, LARGE, encoded, small_node};
 const TIGHT: &[&str] = &["--maxmemory-clients", "512kb"];
 
 pub(super) fn figure(cluster: &Cluster, name: &str) -> usize {
-    let Answer::Bulk(info) = Client::to(cluster.address(0)).call(&["INFO"]) else {
+    let Reply::Bulk(info) = Client::to(cluster.address(0)).call(&["INFO"]) else {
         panic!("INFO is a text")
     };
     let info = String::from_utf8_lossy(&info);

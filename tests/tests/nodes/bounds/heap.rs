@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, binary, until};
 
 use crate::bounds::{CAP, Client, capped, encoded, limited, serves};
@@ -18,8 +18,8 @@ fn number_after(words: &str, text: &str) -> usize {
     rest.split_whitespace().next().and_then(|it| it.parse().ok()).expect("a number follows")
 }
 
-/// Busy clients would need more than the memory of a node, and its books miss that.
-fn survives_wrong_books(flag: &str) {
+/// Busy clients would need more than the memory of a node, and its accounts miss that.
+fn survives_wrong_accounts(flag: &str) {
     let forgetful = Path::new(env!("CARGO_BIN_EXE_forgetful"));
     let program = limited(forgetful, flag, &format!("forgetful{flag}"));
     let cluster = Cluster::start_program(&program, 1, &["--fsync", "never"]);
@@ -35,23 +35,23 @@ fn survives_wrong_books(flag: &str) {
         hoarders.push(hoarder);
         let ballast = UnixStream::connect(cluster.data_dir(0).with_extension("ballast"));
         assert_eq!(ballast.unwrap().read(&mut [0]).unwrap(), 0);
-        assert_eq!(modest.call(&["INCR", "n"]), Answer::Integer(count.try_into().unwrap()));
+        assert_eq!(modest.call(&["INCR", "n"]), Reply::Integer(count.try_into().unwrap()));
     }
-    assert!(cluster.most_memory(0) <= CAP as u64, "{} bytes", cluster.most_memory(0));
-    let unbooked = number_after("unbooked=", &cluster.log(0));
-    assert!((CAP / 2..CAP).contains(&unbooked), "the books are off by {unbooked}");
+    assert!(cluster.max_memory(0) <= CAP as u64, "{} bytes", cluster.max_memory(0));
+    let unaccounted = number_after("unaccounted=", &cluster.log(0));
+    assert!((CAP / 2..CAP).contains(&unaccounted), "the books are off by {unaccounted}");
     drop(hoarders);
     modest.run(&["SET", "large", &"x".repeat(4 << 20)]);
 }
 
 #[test]
-fn a_node_with_wrong_books_survives_with_the_allocator_of_the_system() {
-    survives_wrong_books("-d");
+fn a_node_with_wrong_accounts_survives_with_the_allocator_of_the_system() {
+    survives_wrong_accounts("-d");
 }
 
 #[test]
-fn a_node_with_wrong_books_survives_with_the_shipped_allocator() {
-    survives_wrong_books("-m");
+fn a_node_with_wrong_accounts_survives_with_the_shipped_allocator() {
+    survives_wrong_accounts("-m");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_smaller_node_names_the_memory_that_its_log_demands() {
     cluster.set_program(2, binary());
     cluster.restart(2);
     let mut client = Client::to(cluster.address(2));
-    until("it serves", || (client.call(&["DBSIZE"]) == Answer::Integer(300)).then_some(()));
+    until("it serves", || (client.call(&["DBSIZE"]) == Reply::Integer(300)).then_some(()));
 }
 
 #[test]
@@ -82,14 +82,11 @@ fn a_node_whose_keys_fill_its_process_refuses_large_writes_and_deletes_many_keys
     let mut client = Client::to(cluster.address(0));
     let value = "x".repeat(1 << 20);
     let mut replies = (0..300).map(|key| client.call(&["SET", &key.to_string(), &value]));
-    let refusal = replies.find(|reply| *reply != Answer::Simple("OK".into()));
-    assert!(
-        matches!(&refusal, Some(Answer::Error(text)) if text.starts_with("OOM")),
-        "{refusal:?}"
-    );
+    let refusal = replies.find(|reply| *reply != Reply::Simple("OK".into()));
+    assert!(matches!(&refusal, Some(Reply::Error(text)) if text.starts_with("OOM")), "{refusal:?}");
     let keys = (0..100).map(|key| key.to_string());
     let deletion: Vec<_> = ["DEL".to_owned()].into_iter().chain(keys).collect();
-    assert_eq!(client.call(&deletion), Answer::Integer(100));
+    assert_eq!(client.call(&deletion), Reply::Integer(100));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use driftless::answer::{Answer, is_for_now};
+use driftless::reply::{Reply, is_for_now};
 use driftless_tests::cluster::Cluster;
 
 use super::{CAP, Client, capped, encoded, serves};
@@ -39,7 +39,7 @@ fn crowd_at(
     });
     let check = |cluster: &Cluster, at: usize| {
         serves(cluster, at);
-        assert!(cluster.most_memory(at) <= CAP as u64, "node {}", at + 1);
+        assert!(cluster.max_memory(at) <= CAP as u64, "node {}", at + 1);
     };
     (0..nodes).for_each(|at| check(&cluster, at));
     cluster.kill(0);
@@ -52,8 +52,8 @@ fn all_scripts_with_large_values_succeed() {
     let value = vec![7; 12 << 20];
     crowd(1, 12, |number, client| {
         let key = format!("large:{number}");
-        let answer = client.call(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
-        assert_eq!(answer, Answer::Integer(1));
+        let reply = client.call(&[b"EVAL", SCRIPT, b"1", key.as_bytes(), &value]);
+        assert_eq!(reply, Reply::Integer(1));
     });
 }
 
@@ -63,16 +63,16 @@ fn ask_for_largest(number: usize, client: &mut Client) {
     client.send(&encoded(&["EVAL_RO", &script, "1", &format!("key:{number}")]));
 }
 
-fn assert_is_largest(answer: &Answer) {
-    let is_whole = matches!(answer, Answer::Bulk(bytes) if bytes.len() == LARGEST);
-    assert!(is_whole, "{:.200}", format!("{answer:?}"));
+fn assert_is_largest(reply: &Reply) {
+    let is_whole = matches!(reply, Reply::Bulk(bytes) if bytes.len() == LARGEST);
+    assert!(is_whole, "{:.200}", format!("{reply:?}"));
 }
 
 #[test]
 fn all_scripts_that_only_read_return_their_large_results() {
     crowd(1, 12, |number, client| {
         ask_for_largest(number, client);
-        assert_is_largest(&client.answer().0);
+        assert_is_largest(&client.reply().0);
     });
 }
 
@@ -85,11 +85,11 @@ fn large_results_of_scripts_from_all_nodes_end_no_leader() {
     let served = AtomicUsize::new(0);
     crowd_at(Cluster::start_program(capped(), 4, &shape), 4, 24, |number, client| {
         ask_for_largest(number, client);
-        match client.answer_unless_closed() {
+        match client.reply_unless_closed() {
             None => {}
-            Some((Answer::Error(text), _)) => assert!(is_for_now(&text), "{text}"),
-            Some((answer, _)) => {
-                assert_is_largest(&answer);
+            Some((Reply::Error(text), _)) => assert!(is_for_now(&text), "{text}"),
+            Some((reply, _)) => {
+                assert_is_largest(&reply);
                 served.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -105,8 +105,8 @@ fn a_transaction_across_partitions_runs_only_if_its_copies_fit() {
         let fits = number < 3;
         let value = &value[..if fits { LARGEST / 2 } else { LARGEST }];
         match client.call(&[b"EVAL", SCRIPT, b"3", key.as_bytes(), b"second", b"third", value]) {
-            Answer::Error(text) => assert!(!fits && text.starts_with("OOM node "), "{text}"),
-            answer => assert!(fits && answer == Answer::Integer(1), "{answer:?}"),
+            Reply::Error(text) => assert!(!fits && text.starts_with("OOM node "), "{text}"),
+            reply => assert!(fits && reply == Reply::Integer(1), "{reply:?}"),
         }
     });
 }
@@ -134,11 +134,11 @@ fn a_lone_engine_with_many_keys_counts_no_copies_on_links() {
             client.run(&[b"SET", number.to_string().as_bytes(), &value[..1 << 20]]);
         }
         let fitting = &value[..10 << 20];
-        assert_eq!(client.call(&[b"EVAL", SCRIPT, b"1", b"k", fitting]), Answer::Integer(1));
-        let answer = client.call(&[b"GETSET", &b"other"[..], &value[..9 << 20]]);
-        assert_eq!(answer, Answer::Null);
-        let answer = client.call(&[b"EVAL", SCRIPT, b"1", b"k", &value]);
-        assert!(matches!(&answer, Answer::Error(it) if it.starts_with("OOM node 1")), "{answer:?}");
+        assert_eq!(client.call(&[b"EVAL", SCRIPT, b"1", b"k", fitting]), Reply::Integer(1));
+        let reply = client.call(&[b"GETSET", &b"other"[..], &value[..9 << 20]]);
+        assert_eq!(reply, Reply::Null);
+        let reply = client.call(&[b"EVAL", SCRIPT, b"1", b"k", &value]);
+        assert!(matches!(&reply, Reply::Error(it) if it.starts_with("OOM node 1")), "{reply:?}");
     });
 }
 
@@ -150,7 +150,7 @@ fn a_node_with_many_keys_refuses_the_commands_with_most_copies() {
             client.run(&[b"SET", number.to_string().as_bytes(), &value[..1 << 20]]);
         }
         let mut refusal = |command: &[&[u8]]| match client.call(command) {
-            Answer::Error(text) => text,
+            Reply::Error(text) => text,
             _ => String::new(),
         };
         let expected = "OOM node 1 has memory for such a command only up to ";

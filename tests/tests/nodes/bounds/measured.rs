@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless::system::memory_of;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::info::Info;
@@ -20,21 +20,21 @@ fn node(arguments: &[&str]) -> (Cluster, Client) {
 }
 
 /// Sets some keys in pipelines. Returns the first refusal.
-fn write(client: &mut Client, keys: &[usize], size: usize) -> Option<Answer> {
+fn write(client: &mut Client, keys: &[usize], size: usize) -> Option<Reply> {
     let value = "x".repeat(size);
     keys.chunks(20).find_map(|keys| {
         for key in keys {
             client.send(&encoded(&["SET", &key.to_string(), &value]));
         }
-        let replies: Vec<_> = keys.iter().map(|_| client.answer().0).collect();
-        replies.into_iter().find(|reply| matches!(reply, Answer::Error(_)))
+        let replies: Vec<_> = keys.iter().map(|_| client.reply().0).collect();
+        replies.into_iter().find(|reply| matches!(reply, Reply::Error(_)))
     })
 }
 
 /// Checks the peak of the memory, and that of a restart, which must keep all keys.
 fn fits_and_restarts(cluster: &mut Cluster) {
     let keys = |cluster: &Cluster| {
-        assert!(cluster.most_memory(0) <= CAP as u64, "{} bytes", cluster.most_memory(0));
+        assert!(cluster.max_memory(0) <= CAP as u64, "{} bytes", cluster.max_memory(0));
         Client::to(cluster.address(0)).call(&["DBSIZE"])
     };
     let before = keys(cluster);
@@ -74,7 +74,7 @@ fn a_cache_that_outgrows_its_process_evicts() {
         ["--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru", "--patience-ms", "20000"];
     let (cluster, mut client) = node(&arguments);
     assert_eq!(write(&mut client, &(0..10_000).collect::<Vec<_>>(), 30_000), None);
-    assert!(cluster.most_memory(0) <= CAP as u64, "{} bytes", cluster.most_memory(0));
+    assert!(cluster.max_memory(0) <= CAP as u64, "{} bytes", cluster.max_memory(0));
     let kept = Info::ask(&cluster.url(0)).unwrap().number("used_memory");
     assert!(kept > CAP as u64 / 3, "only {kept} bytes are left");
 }
@@ -83,7 +83,7 @@ fn a_cache_that_outgrows_its_process_evicts() {
 fn a_node_restarts_with_all_that_it_has_taken() {
     let (mut cluster, mut client) = node(&["--maxmemory", "1gb", "--patience-ms", "1000"]);
     let refusal = write(&mut client, &(0..9_000).collect::<Vec<_>>(), 32 << 10);
-    assert!(matches!(&refusal, Some(Answer::Error(it)) if it.starts_with("OOM")), "{refusal:?}");
+    assert!(matches!(&refusal, Some(Reply::Error(it)) if it.starts_with("OOM")), "{refusal:?}");
     fits_and_restarts(&mut cluster);
 }
 
@@ -104,7 +104,7 @@ fn the_send_buffers_of_stalled_subscribers_stay_small_and_count() {
     });
     assert!(held < SUBSCRIBERS * SEND_BUFFER as u64, "{held} bytes");
     for subscriber in &mut subscribers {
-        assert!((0..10).all(|_| subscriber.answer().1 > message.len()));
+        assert!((0..10).all(|_| subscriber.reply().1 > message.len()));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::Read as _;
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, IO_THREADS, until};
 
 use crate::bounds::crowds::figure;
@@ -68,12 +68,12 @@ fn a_message_is_held_once_for_all_its_subscribers() {
         for (is_shard, text) in &messages {
             let reached =
                 publisher.call(&[if *is_shard { "SPUBLISH" } else { "PUBLISH" }, "news", text]);
-            assert_eq!(reached, Answer::Integer(i64::try_from(SUBSCRIBERS).unwrap()));
+            assert_eq!(reached, Reply::Integer(i64::try_from(SUBSCRIBERS).unwrap()));
         }
         let held = || figure(&cluster, "driftless_held_output");
         let counted = until("the messages are counted", || Some(held()).filter(|it| *it >= LARGE));
-        let most = 2 * (MESSAGES + 1) * LARGE + SUBSCRIBERS * SEND_BUFFER;
-        assert!(counted < most, "each engine counts them once: {counted}");
+        let max = 2 * (MESSAGES + 1) * LARGE + SUBSCRIBERS * SEND_BUFFER;
+        assert!(counted < max, "each engine counts them once: {counted}");
         for subscriber in &mut subscribers {
             for (is_shard, text) in &messages {
                 subscriber.hears(*is_shard, text);
@@ -94,7 +94,7 @@ fn subscribers_that_read_nothing_are_closed_and_logged_once() {
     until("only the reader is left", || {
         let reached = publisher.call(&["PUBLISH", "news", &text]);
         reader.hears(false, &text);
-        (reached == Answer::Integer(1)).then_some(())
+        (reached == Reply::Integer(1)).then_some(())
     });
     until("they are counted", || (figure(&cluster, "evicted_clients") == 3).then_some(()));
     let log =

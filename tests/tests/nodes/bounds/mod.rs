@@ -3,11 +3,11 @@
 
 mod commands;
 mod crowds;
-mod doors;
 mod heap;
 mod largest;
 mod measured;
 mod messages;
+mod protocols;
 mod requests;
 mod restart;
 mod transactions;
@@ -17,9 +17,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use driftless::answer::{Answer, put_command};
+use driftless::reply::{Reply, put_command};
 use driftless_core::resp::Extent;
-use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, binary, until};
 
 use crate::ulimit;
 
@@ -56,12 +56,12 @@ fn small_node(arguments: &[&str]) -> Cluster {
 /// Waits until a node answers a read, or asks for the login.
 fn serves(cluster: &Cluster, at: usize) {
     until("the node serves", || match Client::to(cluster.address(at)).call(&["EXISTS", "k"]) {
-        Answer::Error(error) if !error.starts_with("NOAUTH") => None,
+        Reply::Error(error) if !error.starts_with("NOAUTH") => None,
         _ => Some(()),
     });
 }
 
-/// A client that shows how long answers are.
+/// A client that shows how long replies are.
 struct Client {
     stream: TcpStream,
     arrived: Vec<u8>,
@@ -70,7 +70,7 @@ struct Client {
 impl Client {
     fn to(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the node lives");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         Self { stream, arrived: Vec::new() }
     }
 
@@ -78,35 +78,35 @@ impl Client {
         self.stream.write_all(bytes).expect("the node lives");
     }
 
-    /// The next answer, and its length.
-    fn answer(&mut self) -> (Answer, usize) {
-        self.answer_unless_closed().expect("the node has closed the connection")
+    /// The next reply, and its length.
+    fn reply(&mut self) -> (Reply, usize) {
+        self.reply_unless_closed().expect("the node has closed the connection")
     }
 
-    fn answer_unless_closed(&mut self) -> Option<(Answer, usize)> {
+    fn reply_unless_closed(&mut self) -> Option<(Reply, usize)> {
         let mut extent = Extent::default();
-        let mut piece = [0; 16 << 10];
+        let mut chunk = [0; 16 << 10];
         while extent.advance(&self.arrived).expect("it is RESP").is_none() {
-            let count = self.stream.read(&mut piece).expect("the node answers");
+            let count = self.stream.read(&mut chunk).expect("the node answers");
             if count == 0 {
                 return None;
             }
-            self.arrived.extend_from_slice(&piece[..count]);
+            self.arrived.extend_from_slice(&chunk[..count]);
         }
-        let answer = Answer::parse(&self.arrived).expect("it is RESP").expect("it is whole");
-        self.arrived.drain(..answer.1);
-        Some(answer)
+        let reply = Reply::parse(&self.arrived).expect("it is RESP").expect("it is whole");
+        self.arrived.drain(..reply.1);
+        Some(reply)
     }
 
-    fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Answer {
+    fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Reply {
         self.send(&encoded(command));
-        self.answer().0
+        self.reply().0
     }
 
     /// Runs a command that must succeed.
     fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) {
-        let answer = self.call(command);
-        assert!(!matches!(answer, Answer::Error(_)), "{answer:?}");
+        let reply = self.call(command);
+        assert!(!matches!(reply, Reply::Error(_)), "{reply:?}");
     }
 }
 
@@ -116,6 +116,6 @@ fn encoded<A: AsRef<[u8]>>(command: &[A]) -> Vec<u8> {
     bytes
 }
 
-fn error(text: &str) -> Answer {
-    Answer::Error(text.to_owned())
+fn error(text: &str) -> Reply {
+    Reply::Error(text.to_owned())
 }

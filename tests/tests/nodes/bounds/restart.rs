@@ -1,6 +1,6 @@
 //! The memory of a restart.
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, binary};
 
 use crate::bounds::{Client, capped, serves};
@@ -13,19 +13,19 @@ fn check(arguments: &[&str]) {
     let mut cluster = Cluster::start(1, &[arguments, &["--fsync", "never"]].concat());
     serves(&cluster, 0);
     let mut client = Client::to(cluster.address(0));
-    let empty = cluster.most_memory(0);
+    let empty = cluster.max_memory(0);
     for value in ["a", "b"].map(|letter| letter.repeat(VALUE)) {
         (0..KEYS).for_each(|key| client.run(&["SET", &key.to_string(), &value]));
     }
     cluster.kill(0);
     cluster.restart(0);
     serves(&cluster, 0);
-    let grown = (cluster.most_memory(0) - empty) as usize;
+    let grown = (cluster.max_memory(0) - empty) as usize;
     assert!(grown < KEYS * VALUE * 8 / 5, "the restart has taken {grown} bytes");
     let mut client = Client::to(cluster.address(0));
     for key in 0..KEYS {
         let end = client.call(&["GETRANGE", &key.to_string(), "-1", "-1"]);
-        assert_eq!(end, Answer::Bulk(b"b".into()), "key {key}");
+        assert_eq!(end, Reply::Bulk(b"b".into()), "key {key}");
     }
 }
 
@@ -53,5 +53,5 @@ fn a_directory_that_is_too_large_names_the_memory_that_it_needs() {
     cluster.set_program(0, binary());
     cluster.restart(0);
     serves(&cluster, 0);
-    assert_eq!(Client::to(cluster.address(0)).call(&["DBSIZE"]), Answer::Integer(600));
+    assert_eq!(Client::to(cluster.address(0)).call(&["DBSIZE"]), Reply::Integer(600));
 }

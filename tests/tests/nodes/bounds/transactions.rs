@@ -1,31 +1,31 @@
 //! A command meets the same checks and limits in a transaction as outside of one.
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, until};
 
 use crate::bounds::{Client, capped, encoded, serves, small_node};
 
 /// Sends commands at once, and returns the reply to the last one.
-fn last_reply(client: &mut Client, commands: &[&str]) -> Answer {
+fn last_reply(client: &mut Client, commands: &[&str]) -> Reply {
     let each = commands.iter().map(|line| encoded(&line.split(' ').collect::<Vec<_>>()));
     client.send(&each.collect::<Vec<_>>().concat());
-    commands.iter().fold(Answer::Null, |_, _| client.answer().0)
+    commands.iter().fold(Reply::Null, |_, _| client.reply().0)
 }
 
 /// The replies to some commands between MULTI and EXEC.
-fn executed(client: &mut Client, commands: &[&str]) -> Vec<Answer> {
+fn executed(client: &mut Client, commands: &[&str]) -> Vec<Reply> {
     match last_reply(client, &[&["MULTI"], commands, &["EXEC"]].concat()) {
-        Answer::Array(replies) => replies,
+        Reply::Array(replies) => replies,
         other => panic!("EXEC gets {other:?}"),
     }
 }
 
-fn ok() -> Answer {
-    Answer::Simple("OK".into())
+fn ok() -> Reply {
+    Reply::Simple("OK".into())
 }
 
-fn is_denied(reply: &Answer) -> bool {
-    matches!(reply, Answer::Error(text) if text.starts_with("NOPERM"))
+fn is_denied(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with("NOPERM"))
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn the_next_command_sees_a_change_of_the_users() {
     assert_eq!(executed(&mut client, &[create, "ACL DRYRUN bob PING"]), [ok(), ok()]);
     let replies = executed(&mut client, &["AUTH bob any", "ACL SETUSER bob +@all", "PING"]);
     assert!(is_denied(&replies[1]), "{replies:?}");
-    assert_eq!(replies[2], Answer::Simple("PONG".into()));
+    assert_eq!(replies[2], Reply::Simple("PONG".into()));
 }
 
 #[test]
@@ -47,9 +47,9 @@ fn a_transaction_with_too_many_replies_still_changes_its_connection() {
     let mut client = Client::to(cluster.address(0));
     let echo = format!("ECHO {}", "x".repeat(600_000));
     let replies = executed(&mut client, &[&echo, &echo, &echo, "SELECT 1", "SET k v"]);
-    assert!(matches!(replies[2], Answer::Error(_)), "the replies have reached their limit");
+    assert!(matches!(replies[2], Reply::Error(_)), "the replies have reached their limit");
     assert_eq!(replies[3..], [ok(), ok()]);
-    assert_eq!(client.call(&["GET", "k"]), Answer::Bulk("v".into()));
+    assert_eq!(client.call(&["GET", "k"]), Reply::Bulk("v".into()));
 }
 
 #[test]
@@ -69,12 +69,12 @@ fn all_partitions_of_a_transaction_share_one_result_limit() {
     for commands in [&["MULTI", &read, "EXEC"][..], &["MULTI", "INCR n", &read, "EXEC"], &[&script]]
     {
         let reply = last_reply(&mut client, commands);
-        assert!(matches!(&reply, Answer::Error(text) if text.contains("too large")), "{reply:?}");
+        assert!(matches!(&reply, Reply::Error(text) if text.contains("too large")), "{reply:?}");
     }
-    assert_eq!(client.call(&["EXISTS", "n"]), Answer::Integer(0));
+    assert_eq!(client.call(&["EXISTS", "n"]), Reply::Integer(0));
     // This fits the limit, but not the part of one engine.
     let replies = executed(&mut client, &["INCR n", &format!("MGET {}", keys.join(" "))]);
-    assert!(matches!(&replies[..], [Answer::Integer(1), Answer::Array(all)] if all.len() == 128));
+    assert!(matches!(&replies[..], [Reply::Integer(1), Reply::Array(all)] if all.len() == 128));
 }
 
 #[test]
@@ -91,11 +91,11 @@ fn a_burst_of_messages_closes_no_subscriber_of_another_channel() {
                  redis.call('PUBLISH', 'quiet', 'hi')";
     let mut client = Client::to(cluster.address(0));
     client.run(&["EVAL", burst, "0"]);
-    let message = ["message", "quiet", "hi"].map(|word| Answer::Bulk(word.into()));
-    assert_eq!(quiet.answer().0, Answer::Array(message.into()));
+    let message = ["message", "quiet", "hi"].map(|word| Reply::Bulk(word.into()));
+    assert_eq!(quiet.reply().0, Reply::Array(message.into()));
     let count = format!("evicted_clients:{}\r", busy.len());
     until("the others are counted", || {
-        let Answer::Bulk(stats) = client.call(&["INFO", "stats"]) else { return None };
+        let Reply::Bulk(stats) = client.call(&["INFO", "stats"]) else { return None };
         String::from_utf8_lossy(&stats).contains(&count).then_some(())
     });
 }

@@ -11,7 +11,7 @@ fn bytes_of(operator: &mut Client, id: &str, name: &str) -> usize {
 }
 
 #[test]
-fn a_whole_pipeline_may_be_sent_before_any_answer_is_read() {
+fn a_whole_pipeline_may_be_sent_before_any_reply_is_read() {
     for threads in IO_THREADS {
         let cluster = Cluster::start(1, &[threads]);
         let mut operator = Client::connect(cluster.address(0));
@@ -21,14 +21,14 @@ fn a_whole_pipeline_may_be_sent_before_any_answer_is_read() {
         let film = "f".repeat(MB);
         assert_eq!(client.ask(&format!("SET film {film}")), "OK");
 
-        // These answers are no larger than their commands, so all commands run.
+        // These replies are no larger than their commands, so all commands run.
         client.send_bytes(&encode(&format!("ECHO {page}")).repeat(3_000));
         client.send("SET done 1");
         until("the last command has run", || (operator.ask("GET done") == "1").then_some(()));
         assert!((0..3_000).all(|_| client.read() == page));
         assert_eq!(client.read(), "OK");
 
-        // These answers are far larger, so their commands wait.
+        // These replies are far larger, so their commands wait.
         let pair = [encode("GET film"), encode(&format!("EXISTS {}", page.repeat(20)))].concat();
         client.send_bytes(&pair.repeat(100));
         client.socket().shutdown(std::net::Shutdown::Write).expect("it is open");
@@ -89,12 +89,13 @@ fn is_probed(client: &Client) -> bool {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn all_doors_probe_their_clients() {
+fn all_listeners_probe_their_clients() {
     let cluster = Cluster::start(1, &[]);
-    let doors = [Cluster::cluster_address, Cluster::lines_address, Cluster::http_address];
-    for door in doors.into_iter().chain([Cluster::address as fn(&_, _) -> _, Cluster::grpc_address])
+    let listeners = [Cluster::cluster_address, Cluster::lines_address, Cluster::http_address];
+    for protocol in
+        listeners.into_iter().chain([Cluster::address as fn(&_, _) -> _, Cluster::grpc_address])
     {
-        let client = Client::connect(door(&cluster, 0));
+        let client = Client::connect(protocol(&cluster, 0));
         until("the node probes it", || is_probed(&client).then_some(()));
     }
     assert_eq!(Client::connect(cluster.address(0)).ask("CONFIG SET tcp-keepalive 0"), "OK");

@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
-use driftless_tests::cluster::{PATIENCE, until};
+use driftless_tests::cluster::{TIMEOUT, until};
 
 /// What [`Client::read`] returns at the end of the connection.
 pub(crate) const CLOSED: &str = "closed";
@@ -13,8 +13,8 @@ pub(crate) struct Client(BufReader<TcpStream>);
 impl Client {
     pub(crate) fn connect(address: SocketAddr) -> Self {
         let stream = until("the port is open", || TcpStream::connect(address).ok());
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
-        stream.set_write_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
+        stream.set_write_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         stream.set_nodelay(true).expect("an option can be set");
         Self(BufReader::new(stream))
     }
@@ -37,7 +37,7 @@ impl Client {
         self.read()
     }
 
-    /// The next answer, with arrays in brackets.
+    /// The next reply, with arrays in brackets.
     pub(crate) fn read(&mut self) -> String {
         let mut line = String::new();
         if let Err(error) = self.0.read_line(&mut line) {

@@ -42,8 +42,8 @@ fn a_sentinel_client_finds_another_node_after_a_crash() {
     let mut cluster = Cluster::start(3, &["--sentinel-master-name", "shop"]);
     let master = |cluster: &Cluster, asked: usize| {
         let mut sentinel = Client::connect(cluster.address(asked));
-        let answer = sentinel.ask("SENTINEL GET-MASTER-ADDR-BY-NAME shop");
-        let named = |at: &usize| answer == format!("[127.0.0.1 {}]", cluster.address(*at).port());
+        let reply = sentinel.ask("SENTINEL GET-MASTER-ADDR-BY-NAME shop");
+        let named = |at: &usize| reply == format!("[127.0.0.1 {}]", cluster.address(*at).port());
         cluster.running().into_iter().find(named)
     };
     let first = until("a master is named", || master(&cluster, 0));

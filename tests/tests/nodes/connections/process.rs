@@ -111,22 +111,22 @@ fn a_node_serves_and_stops_whatever_happens_to_its_log() {
 }
 
 #[test]
-fn clients_of_all_doors_leave_files_for_the_disk_and_for_other_nodes() {
+fn clients_of_all_listeners_leave_files_for_the_disk_and_for_other_nodes() {
     const FILES: u64 = 200;
     let program = ulimit::script(binary(), &format!("-n {FILES}"), "few-files");
     let mut cluster = Cluster::start_program(&program, 1, &[]);
     let mut writer = Client::connect(cluster.address(0));
     assert_eq!(writer.ask("SET k v"), "OK");
-    let doors = [cluster.address(0), cluster.cluster_address(0), cluster.lines_address(0)];
-    let doors = doors.into_iter().cycle().take(FILES as usize + 50);
-    let mut idle: Vec<_> = doors.map(Client::connect).collect();
+    let listeners = [cluster.address(0), cluster.cluster_address(0), cluster.lines_address(0)];
+    let listeners = listeners.into_iter().cycle().take(FILES as usize + 50);
+    let mut idle: Vec<_> = listeners.map(Client::connect).collect();
     let refused = || metric(cluster.http_address(0), &[], "driftless_connections_refused_total");
     until("some are refused, while HTTP is served", || (refused() >= 100).then_some(()));
     // A connection that has ended meanwhile leaves its file to a later one.
     until("a client hears why", || {
         idle.push(Client::connect(cluster.address(0)));
-        let answer = idle.last_mut()?.ask("PING");
-        (answer == "ERR max number of clients reached").then_some(())
+        let reply = idle.last_mut()?.ask("PING");
+        (reply == "ERR max number of clients reached").then_some(())
     });
 
     let files = || fs::read_dir(cluster.data_dir(0).join("engine-0")).expect("it exists");

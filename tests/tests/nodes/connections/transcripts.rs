@@ -1,9 +1,9 @@
-//! Stories of several connections. The answers are those of Redis 8, unless a test says otherwise.
+//! Stories of several connections. The replies are those of Redis 8, unless a test says otherwise.
 //!
-//! A step is `client command -> answer`, or a command alone if no answer comes yet. `$b` stands for
+//! A step is `client command -> answer`, or a command alone if no reply comes yet. `$b` stands for
 //! the id of client `b`. Some steps are no commands:
 //!
-//! * `read` takes the next answer;
+//! * `read` takes the next reply;
 //! * `hangs-up` ends the client's half of the connection;
 //! * `sees b name=value` and `sees b gone` wait until CLIENT LIST shows that.
 
@@ -49,9 +49,9 @@ fn play(step: &str, clients: &mut BTreeMap<&str, (Client, String)>, story: &str)
         _ => client.send(command),
     }
     if let Some(expected) = expected {
-        let answer = client.read();
-        let begins = expected.strip_suffix("...").is_some_and(|start| answer.starts_with(start));
-        assert!(answer == expected || begins, "`{step}` got `{answer}` in:\n{story}");
+        let reply = client.read();
+        let begins = expected.strip_suffix("...").is_some_and(|start| reply.starts_with(start));
+        assert!(reply == expected || begins, "`{step}` got `{reply}` in:\n{story}");
     }
 }
 
@@ -128,7 +128,7 @@ fn clients_of_all_kinds_can_leave_or_be_closed() {
 }
 
 #[test]
-fn small_answers_are_those_of_redis() {
+fn small_replies_are_those_of_redis() {
     check(&[
         "b MULTI -> OK; b UNSUBSCRIBE x -> QUEUED; b SET k 1 -> QUEUED; b SUBSCRIBE x -> QUEUED
          b EXEC -> [[unsubscribe x 0] OK [subscribe x 1]]

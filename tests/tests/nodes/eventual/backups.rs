@@ -4,7 +4,7 @@ use std::process::Command;
 
 use driftless_tests::cluster::{Cluster, binary, until};
 
-use crate::eventual::{answer, ask, await_healthy, open, refusal};
+use crate::eventual::{ask, await_healthy, open, refusal, reply};
 
 /// Runs the client at the first node, and returns its notes.
 fn cli(cluster: &Cluster, arguments: &[&str]) -> String {
@@ -21,11 +21,11 @@ fn save_alone(keyspaces: &str, flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::start(3, &["--eventual", keyspaces]);
     await_healthy(&cluster);
     let client = &mut open(&cluster.url(0));
-    answer::<()>(client, "ACL SETUSER ann on nopass ~* +mget");
+    reply::<()>(client, "ACL SETUSER ann on nopass ~* +mget");
     until("the node knows the user", || ask::<()>(&mut open(&cluster.url(0)), "AUTH ann x").ok());
-    answer::<()>(client, "SET before 1");
+    reply::<()>(client, "SET before 1");
     (1..3).for_each(|at| cluster.kill(at));
-    answer::<()>(client, "SET after 2");
+    reply::<()>(client, "SET after 2");
     for name in ["running.resp", "restarted.rdb"] {
         let path = cluster.log_path(0).with_file_name(name).to_string_lossy().into_owned();
         let target = Cluster::start(1, &[]);
@@ -35,8 +35,8 @@ fn save_alone(keyspaces: &str, flags: &[&str]) -> Cluster {
             assert!(notes.contains("only the eventual keyspaces"), "{notes}");
         }
         let reader = &mut open(&target.url(0));
-        answer::<()>(reader, "AUTH ann x");
-        assert_eq!(answer::<Vec<u8>>(reader, "MGET before after"), [1, 2]);
+        reply::<()>(reader, "AUTH ann x");
+        assert_eq!(reply::<Vec<u8>>(reader, "MGET before after"), [1, 2]);
         cluster.kill(0);
         cluster.restart(0);
     }
@@ -48,7 +48,7 @@ fn consensus_keyspaces_are_left_out_only_on_request() {
     let cluster = save_alone("0", &["--eventual-only"]);
     let client = &mut open(&cluster.url(0));
     assert_eq!(refusal(client, "BACKUP BEGIN SOME"), "ERR syntax error");
-    assert!(driftless::answer::is_for_now(&refusal(client, "BACKUP BEGIN")));
+    assert!(driftless::reply::is_for_now(&refusal(client, "BACKUP BEGIN")));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use driftless_tests::cluster::Cluster;
 use driftless_tests::info::Info;
 use redis::{Commands as _, Connection};
 
-use crate::eventual::{answer, await_equal_digests, await_healthy, open, urls};
+use crate::eventual::{await_equal_digests, await_healthy, open, reply, urls};
 
 const MAXMEMORY: u64 = 4 << 20;
 const VALUE: [u8; 4_096] = [b'x'; _];
@@ -21,10 +21,10 @@ fn the_sharded_cache_takes_many_times_its_memory_also_with_a_node_down() {
     await_healthy(&cluster);
     // Hot keys of both kinds, which clients read at one node only.
     let mut readers = [1, 1].map(|at| open(&cluster.url(at)));
-    answer::<()>(&mut readers[1], "SELECT 1");
+    reply::<()>(&mut readers[1], "SELECT 1");
     for reader in &mut readers {
         for key in hot_keys() {
-            answer::<()>(reader, &format!("SET {key} 1"));
+            reply::<()>(reader, &format!("SET {key} 1"));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Clients of every door, and their backups.
+//! Clients of every listener, and their backups.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use driftless::proto::{CallRequest, Condition, SetRequest, WatchRequest};
 use driftless_client::Client;
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, binary, until};
+use driftless_tests::cluster::{Cluster, SEVERAL, TIMEOUT, binary, until};
 use driftless_tests::http::{get, request};
 use driftless_tests::ring;
 use redis::cluster::ClusterClient;
@@ -15,7 +15,7 @@ use redis::{Commands as _, Value};
 use serde_json::json;
 use tonic::Code;
 
-use crate::eventual::{answer, await_equal_digests, grpc, open, refusal, run, start, urls};
+use crate::eventual::{await_equal_digests, grpc, open, refusal, reply, run, start, urls};
 
 const NO_YES: &str = "two nodes could both say yes";
 
@@ -32,15 +32,15 @@ fn a_transaction_on_a_hundred_keys_answers_as_redis_does() {
                 let text = Value::BulkString((number + 1).to_string().into());
                 wanted.extend([Value::Okay, Value::Int(number + 1), text]);
             }
-            let answers: Vec<Value> =
+            let replies: Vec<Value> =
                 pipeline.atomic().query(&mut open(&cluster.url(at))).expect("EXEC succeeds");
-            assert_eq!(answers, wanted, "{partitions} partitions");
+            assert_eq!(replies, wanted, "{partitions} partitions");
         }
     }
 }
 
 #[test]
-fn every_door_refuses_what_cannot_be_merged() {
+fn every_listener_refuses_what_cannot_be_merged() {
     let cluster = start(1, &[]);
     let client = &mut open(&cluster.url(0));
     let refused = |name, why| format!("{name} is not available in an eventual keyspace: {why}");
@@ -57,11 +57,11 @@ fn every_door_refuses_what_cannot_be_merged() {
         if matches!(name, "WATCH" | "CHANGES") {
             continue;
         }
-        answer::<()>(client, "MULTI");
-        answer::<()>(client, "SET queued 1");
+        reply::<()>(client, "MULTI");
+        reply::<()>(client, "SET queued 1");
         assert_eq!(refusal(client, line), text);
         assert!(refusal(client, "EXEC").starts_with("EXECABORT "), "{line}");
-        assert_eq!(answer::<u32>(client, "EXISTS queued"), 0);
+        assert_eq!(reply::<u32>(client, "EXISTS queued"), 0);
 
         let words: Vec<_> = line.split(' ').collect();
         let head = [("content-type", "application/json")];
@@ -87,8 +87,8 @@ fn every_door_refuses_what_cannot_be_merged() {
         let watch = watch.await.expect_err("Watch");
         assert_eq!([set.code(), watch.code()], [Code::InvalidArgument; 2], "{set} {watch}");
     });
-    answer::<()>(client, "SELECT 1");
-    assert_eq!(answer::<u32>(client, "LPUSH k v"), 1, "other keyspaces use consensus");
+    reply::<()>(client, "SELECT 1");
+    assert_eq!(reply::<u32>(client, "LPUSH k v"), 1, "other keyspaces use consensus");
 }
 
 #[test]
@@ -104,20 +104,20 @@ fn a_watch_ends_when_its_keyspace_becomes_eventual() {
             while changes.message().await?.is_some() {}
             Ok::<(), tonic::Status>(())
         };
-        let end = tokio::time::timeout(PATIENCE, end).await.expect("the watch ends");
+        let end = tokio::time::timeout(TIMEOUT, end).await.expect("the watch ends");
         assert_eq!(end.map_err(|status| status.code()), Err(Code::InvalidArgument));
     });
 }
 
 #[test]
-fn every_door_serves_without_a_majority() {
+fn every_listener_serves_without_a_majority() {
     let mut cluster = start(3, &[SEVERAL, &["--followers", "reject"]].concat());
     let line = |cluster: &Cluster, line: &str| -> serde_json::Value {
-        let mut stream = TcpStream::connect(cluster.lines_address(2)).expect("the door is open");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        let mut stream = TcpStream::connect(cluster.lines_address(2)).expect("the port is open");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         writeln!(stream, "{line}").expect("the node listens");
-        let answer = BufReader::new(stream).lines().next().expect("it answers").expect("as text");
-        serde_json::from_str(&answer).expect("an answer is JSON")
+        let reply = BufReader::new(stream).lines().next().expect("it answers").expect("as text");
+        serde_json::from_str(&reply).expect("an answer is JSON")
     };
     for number in 0..20 {
         let said = line(&cluster, &format!("SET line{number} {number}"));
@@ -174,7 +174,7 @@ fn a_backup_carries_eventual_keys_of_all_types_with_their_deadlines() {
         "SELECT 1",
         "RPUSH list a b",
     ] {
-        answer::<Value>(from, line);
+        reply::<Value>(from, line);
     }
     await_equal_digests(&urls(&first), 3);
     let path = first.data_dir(0).with_file_name("backup");
@@ -204,7 +204,7 @@ fn a_backup_carries_eventual_keys_of_all_types_with_their_deadlines() {
         ("SELECT 1", &["OK"]),
         ("LRANGE list 0 -1", &["a", "b"]),
     ] {
-        let items = match answer(to, line) {
+        let items = match reply(to, line) {
             Value::Array(items) => items,
             one => vec![one],
         };

@@ -143,7 +143,7 @@ impl Store {
             .env("DRIFTLESS_PORT", node.redis.to_string())
             .env("DRIFTLESS_HTTP_PORT", node.http.to_string())
             .envs([("DRIFTLESS_LINES_PORT", "0"), ("DRIFTLESS_CLUSTER_PORT", "0")]);
-        let answers = match self.setup {
+        let replies = match self.setup {
             Setup::Variables => {
                 command.env("NODE_NUM", &number);
                 command.envs([("REPLICATION_FACTOR", "2"), ("DRIFTLESS_EVENTUAL", "0")]);
@@ -157,7 +157,7 @@ impl Store {
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
         let process = node.process.insert(Running::start(&mut command));
         let mut input = process.stdin.take().expect("it was asked to be piped");
-        input.write_all(answers.as_bytes()).expect("the node listens");
+        input.write_all(replies.as_bytes()).expect("the node listens");
     }
 
     fn end(&mut self, at: usize) {
@@ -193,7 +193,7 @@ impl Store {
 
     /// Reads keys by HTTP. All must be there.
     fn read(&self, at: usize, keys: Range<u32>) {
-        let mut connection = Kept::connect(self.http_address(at)).expect("the door is open");
+        let mut connection = Kept::connect(self.http_address(at)).expect("the port is open");
         for number in keys {
             let response = connection.ask("GET", &format!("/get/key{number}"), &[], b"");
             let found = response.expect("the node answers").json();

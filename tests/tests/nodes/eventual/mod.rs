@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use driftless::proto::kv_client::KvClient;
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use redis::{Connection, FromRedisValue, RedisResult, cmd};
@@ -40,7 +40,7 @@ fn await_healthy(cluster: &Cluster) {
 /// A connection to a node. It waits as long as the node may wait for other nodes.
 fn open(url: &str) -> Connection {
     let connection = connect(url).expect("the node takes connections");
-    connection.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    connection.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     connection
 }
 
@@ -50,8 +50,8 @@ fn ask<T: FromRedisValue>(connection: &mut Connection, line: &str) -> RedisResul
     cmd(words[0]).arg(&words[1..]).query(connection)
 }
 
-/// The answer to a command that must succeed.
-fn answer<T: FromRedisValue>(connection: &mut Connection, line: &str) -> T {
+/// The reply to a command that must succeed.
+fn reply<T: FromRedisValue>(connection: &mut Connection, line: &str) -> T {
     ask(connection, line).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
@@ -87,7 +87,7 @@ fn urls(cluster: &Cluster) -> Vec<String> {
 
 async fn grpc(address: SocketAddr) -> KvClient<Channel> {
     let endpoint = Channel::from_shared(format!("http://{address}")).expect("it is an address");
-    KvClient::new(endpoint.connect().await.expect("the door is open"))
+    KvClient::new(endpoint.connect().await.expect("the port is open"))
 }
 
 /// Runs a part of a test on a runtime of its own.

@@ -7,7 +7,7 @@ use driftless_tests::http::get;
 use driftless_tests::info::Info;
 use driftless_tests::ring;
 
-use crate::eventual::{answer, await_equal_digests, await_healthy, open, start, urls};
+use crate::eventual::{await_equal_digests, await_healthy, open, reply, start, urls};
 
 #[test]
 fn a_founder_is_not_healthy_before_the_others_were_up() {
@@ -30,9 +30,9 @@ fn operators_see_the_keys_the_outage_and_the_repair() {
     let mut cluster = start(3, &[SEVERAL, &["--engines", "2"]].concat());
     let client = &mut open(&cluster.url(0));
     for number in 0..100 {
-        answer::<()>(client, &format!("SET key{number} value EX 1000"));
+        reply::<()>(client, &format!("SET key{number} value EX 1000"));
     }
-    answer::<()>(client, "DEL key0 key1");
+    reply::<()>(client, "DEL key0 key1");
     await_equal_digests(&urls(&cluster), 3);
     each_key_counts_once(&cluster, 98);
     let (said, is_well) = status(&cluster, 1);
@@ -45,7 +45,7 @@ fn operators_see_the_keys_the_outage_and_the_repair() {
     assert_eq!(ring["eventual"]["partitions"].as_array().map(Vec::len), Some(16), "{ring}");
 
     (1..3).for_each(|at| cluster.kill(at));
-    answer::<()>(client, "MSET key0 again key1 again");
+    reply::<()>(client, "MSET key0 again key1 again");
     each_key_counts_once(&cluster, 100);
     let said = until("the status shows the outage", || {
         let (said, is_well) = status(&cluster, 0);
@@ -68,7 +68,7 @@ fn operators_see_the_keys_the_outage_and_the_repair() {
 fn each_key_counts_once(cluster: &Cluster, keys: u64) {
     let in_info = |at| {
         let url = format!("redis://{}", cluster.cluster_address(at));
-        let info: String = answer(&mut open(&url), "INFO keyspace");
+        let info: String = reply(&mut open(&url), "INFO keyspace");
         let figure = info.split_once("db0:keys=").and_then(|(_, rest)| rest.split(',').next());
         figure.map_or(0, |figure| figure.parse().expect("it is a number"))
     };
@@ -114,7 +114,7 @@ fn a_backup_takes_eventual_keys_to_a_cluster_that_gains_from_new_nodes() {
     let mut old = start(2, &["--partitions", "1"]);
     let mut new = start(2, &[]);
     let pairs: Vec<_> = (0..200).map(|number| format!("key{number} {number}")).collect();
-    answer::<()>(&mut open(&old.url(0)), &format!("MSET {}", pairs.join(" ")));
+    reply::<()>(&mut open(&old.url(0)), &format!("MSET {}", pairs.join(" ")));
     assert_eq!(grow(&mut old), 2);
     let file = old.data_dir(0).with_file_name("all.resp");
     for (cluster, flag) in [(&old, "--save"), (&new, "--load")] {
@@ -125,6 +125,6 @@ fn a_backup_takes_eventual_keys_to_a_cluster_that_gains_from_new_nodes() {
     assert_eq!(grow(&mut new), 3);
     let mut client = open(&new.url(2));
     for number in 0..200 {
-        assert_eq!(answer::<u32>(&mut client, &format!("GET key{number}")), number);
+        assert_eq!(reply::<u32>(&mut client, &format!("GET key{number}")), number);
     }
 }

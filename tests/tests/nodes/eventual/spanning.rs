@@ -3,7 +3,7 @@
 use driftless_core::command::{self, Merging, Scope};
 use redis::{Connection, Value};
 
-use super::{answer, ask, open, start};
+use super::{ask, open, reply, start};
 
 /// A script. The keys `a` to `h` lie in different partitions.
 const LINES: &str = "SADD a 1 2 3; SADD b 3 4; ZADD c 1.5 3 -inf 9; MSET d ohmytext e mynewtext; \
@@ -53,10 +53,10 @@ fn sixteen_partitions_answer_as_one_does() {
     // Large copies go to another thread, and many keys take several rounds.
     let members: Vec<_> = (0..10_000).map(|number| number.to_string()).collect();
     for key in ["a", "b"] {
-        answer::<()>(&mut client, &format!("SADD {key} {}", members.join(" ")));
+        reply::<()>(&mut client, &format!("SADD {key} {}", members.join(" ")));
     }
-    assert_eq!(answer::<u64>(&mut client, "SINTERCARD 2 a b"), 10_000);
-    answer::<()>(&mut client, "SET w777 1");
+    assert_eq!(reply::<u64>(&mut client, "SINTERCARD 2 a b"), 10_000);
+    reply::<()>(&mut client, "SET w777 1");
     assert_eq!(ask(&mut client, "SORT a BY w* DESC LIMIT 0 1"), Ok(vec![777]));
 }
 

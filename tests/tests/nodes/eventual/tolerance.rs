@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use driftless_tests::cluster::{Cluster, until};
 
-use crate::eventual::{answer, await_equal_digests, await_healthy, open, start, urls};
+use crate::eventual::{await_equal_digests, await_healthy, open, reply, start, urls};
 
 /// Enough keys to have some in each partition.
 const KEYS: Range<u32> = 0..100;
@@ -80,14 +80,14 @@ fn check(&Row { nodes, factor, failures }: &Row) {
 
 fn write(cluster: &Cluster, at: usize, version: u32) {
     let pairs: Vec<_> = KEYS.map(|key| format!("key:{key} {version}")).collect();
-    answer::<()>(&mut open(&cluster.url(at)), &format!("MSET {}", pairs.join(" ")));
+    reply::<()>(&mut open(&cluster.url(at)), &format!("MSET {}", pairs.join(" ")));
 }
 
 fn await_version(cluster: &Cluster, at: usize, version: u32) {
     let keys: Vec<_> = KEYS.map(|key| format!("key:{key}")).collect();
     let mut client = open(&cluster.url(at));
     until(&format!("node {} has version {version} of all keys", at + 1), || {
-        let values: Vec<u32> = answer(&mut client, &format!("MGET {}", keys.join(" ")));
+        let values: Vec<u32> = reply(&mut client, &format!("MGET {}", keys.join(" ")));
         (values == vec![version; keys.len()]).then_some(())
     });
 }

@@ -1,4 +1,4 @@
-//! Who may reach a cluster, and what its doors say when it is not whole.
+//! Who may reach a cluster, and what its listeners say when it is not whole.
 
 mod caught_up;
 mod folders;

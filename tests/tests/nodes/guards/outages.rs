@@ -27,7 +27,7 @@ async fn channel(address: SocketAddr) -> Channel {
 fn await_health(cluster: &Cluster, at: usize, is_ready: bool) {
     let wanted =
         if is_ready { (200, ServingStatus::Serving) } else { (503, ServingStatus::NotServing) };
-    until("both doors give the verdict", || {
+    until("both protocols give the verdict", || {
         let grpc = run(async {
             let mut health = HealthClient::new(channel(cluster.grpc_address(at)).await);
             health.check(HealthCheckRequest::default()).await.unwrap().into_inner().status()
@@ -58,9 +58,9 @@ fn with_two_of_five_nodes_dead_the_others_are_ready_and_report_partial_writes() 
     let words: Vec<_> = ["MSET".to_owned()].into_iter().chain(pairs).collect();
     let kind = [("content-type", "application/json")];
     let body = serde_json::json!(words);
-    let answer =
+    let reply =
         request(cluster.http_address(0), "POST", "/command", &kind, body.to_string().as_bytes());
-    assert_eq!((answer.status, answer.header("driftless-outcome")), (502, Some("partial")));
+    assert_eq!((reply.status, reply.header("driftless-outcome")), (502, Some("partial")));
     run(async {
         let mut kv = KvClient::new(channel(cluster.grpc_address(0)).await);
         let arguments = words.iter().map(|word| word.clone().into_bytes()).collect();
@@ -68,11 +68,8 @@ fn with_two_of_five_nodes_dead_the_others_are_ready_and_report_partial_writes() 
         assert_eq!(status.code(), tonic::Code::Unknown);
         assert_eq!(status.metadata().get("driftless-outcome").unwrap(), "partial");
         let client = Client::connect([cluster.grpc_address(0).to_string()]).await.unwrap();
-        let answer = client.call(words.clone()).await;
-        assert!(
-            matches!(&answer, Err(Error::Unknown(why)) if why.contains("PARTIAL")),
-            "{answer:?}"
-        );
+        let reply = client.call(words.clone()).await;
+        assert!(matches!(&reply, Err(Error::Unknown(why)) if why.contains("PARTIAL")), "{reply:?}");
     });
 }
 
@@ -83,8 +80,8 @@ fn the_error_of_a_script_promises_nothing_about_its_writes() {
     let outcome = |name: &str, text: &str| {
         let kind = [("content-type", "application/json")];
         let body = serde_json::json!([name, text, 1, "k"]).to_string();
-        let answer = request(cluster.http_address(0), "POST", "/command", &kind, body.as_bytes());
-        answer.header("driftless-outcome").map_or_default(str::to_owned)
+        let reply = request(cluster.http_address(0), "POST", "/command", &kind, body.as_bytes());
+        reply.header("driftless-outcome").map_or_default(str::to_owned)
     };
     let text = "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN later')";
     assert_eq!(outcome("EVAL", text), "unknown");

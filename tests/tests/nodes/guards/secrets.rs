@@ -149,12 +149,12 @@ fn founders_that_began_apart_agree_on_a_random_secret_of_their_hashes() {
 fn the_login_of_a_client_does_not_go_to_other_addresses() {
     // Gossip is slow, so the node goes on asking a member that has ended.
     let mut cluster = Cluster::start(2, &["--password", "swordfish", "--probe-ms", "5000"]);
-    let door = cluster.http_address(0);
+    let protocol = cluster.http_address(0);
     let login = [("authorization", "Bearer swordfish")];
-    let status = || request(door, "GET", "/status", &login, b"").json();
+    let status = || request(protocol, "GET", "/status", &login, b"").json();
     until("the other node reports", || status()["nodes"][1]["version"].is_string().then_some(()));
     let forged = [("driftless-signature", "AAAA")];
-    assert_eq!(request(door, "GET", "/stats", &forged, b"").status, 401);
+    assert_eq!(request(protocol, "GET", "/stats", &forged, b"").status, 401);
 
     cluster.kill(1);
     let heir = TcpListener::bind(cluster.http_address(1)).unwrap();

@@ -12,13 +12,13 @@ use crate::guards::await_log;
 
 const INCOMPATIBLE: &str = "a node has an incompatible version";
 
-/// Sends the first bytes of a handshake, and returns the whole answer.
+/// Sends the first bytes of a handshake, and returns the whole reply.
 fn greet(cluster: &Cluster, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(cluster.nodes_address(0)).unwrap();
     stream.write_all(bytes).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    answer
+    let mut reply = Vec::new();
+    stream.read_to_end(&mut reply).unwrap();
+    reply
 }
 
 /// A handshake of some version of the protocol, with a body that this one need not read.

@@ -103,7 +103,7 @@ fn the_postponed_ttls_of_a_migration_do_not_come_back_unnoticed() {
     wait_for(&node, "get a", "1");
     let backup = node.0.log_path(0).with_extension("resp");
     node.ask(&format!("--save {}", backup.display()));
-    let now = driftless::calendar::show(driftless::clock::wall());
+    let now = driftless::calendar::show(driftless::system::clock::wall());
     Tool::start(&node, &["restore", "--until", &now]).ends(false, "a migration was unfinished");
 
     let other = Node::start();

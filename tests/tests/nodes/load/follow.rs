@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
-use driftless_tests::cluster::{PATIENCE, binary, until};
+use driftless_tests::cluster::{TIMEOUT, binary, until};
 use driftless_tests::running::Running;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -29,7 +29,7 @@ struct Facts {
     info: String,
     /// The port of the primary, if it plays a Sentinel.
     monitored: String,
-    /// The reply to FT.INFO for its only index, `books`.
+    /// The reply to FT.INFO for its only index, `accounts`.
     index: Option<Vec<u8>>,
     /// The reply to the transaction that reads a key.
     copy: Vec<u8>,
@@ -98,7 +98,7 @@ impl Primary {
 
     /// Waits for a request, and replies.
     pub(super) fn serve(&self, request: &str, reply: &[&[u8]]) -> TcpStream {
-        let (found, mut link) = self.links.recv_timeout(PATIENCE).expect("the follower connects");
+        let (found, mut link) = self.links.recv_timeout(TIMEOUT).expect("the follower connects");
         assert_eq!(found, request);
         link.write_all(&reply.concat()).expect("the follower reads");
         link
@@ -155,8 +155,8 @@ impl Tool {
     }
 }
 
-pub(super) fn wait_for(node: &Node, question: &str, answer: &str) {
-    until(question, || (node.ask(question) == answer).then_some(()));
+pub(super) fn wait_for(node: &Node, question: &str, reply: &str) {
+    until(question, || (node.ask(question) == reply).then_some(()));
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn a_transaction_without_a_reply_is_applied_once() {
     }
 }
 
-/// Returns the first piece with this word, instead of forwarding it.
+/// Returns the first chunk with this word, instead of forwarding it.
 fn forward_until(word: &[u8], mut from: &TcpStream, mut to: &TcpStream) -> Vec<u8> {
     let mut bytes = vec![0; 1 << 16];
     loop {

@@ -58,13 +58,13 @@ fn no_tool_opens_more_replies_than_its_source_has_room_for() {
         for copy in [&node, &loaded] {
             Tool::start(copy, &["compare", &source.node.0.url(0)]).ends(true, "Keys: 36.");
         }
-        let most_open = source.filter().most_open;
-        assert!(most_open < FREE_BYTES / 2, "{most_open} bytes without {hidden:?}");
+        let max_open = source.filter().max_open;
+        assert!(max_open < FREE_BYTES / 2, "{max_open} bytes without {hidden:?}");
     }
 }
 
 #[test]
-fn a_key_that_changes_between_its_pieces_is_copied_later() {
+fn a_key_that_changes_between_its_chunks_is_copied_later() {
     for hidden in [&[][..], &["WATCH"]] {
         let source = Hosted::start(hidden);
         let node = Node::start();

@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::spawn;
 
-use driftless::answer::Answer;
-use driftless::value::elements;
+use driftless::local_client::value::elements;
+use driftless::reply::Reply;
 
 use super::follow::listen;
 use super::{Node, arrays};
@@ -35,7 +35,7 @@ pub(super) struct Filter {
     pub(super) evicts: bool,
     evicted: u64,
     /// The most bytes of replies to commands that arrived together.
-    pub(super) most_open: usize,
+    pub(super) max_open: usize,
 }
 
 impl Hosted {
@@ -69,12 +69,12 @@ fn serve(mut client: TcpStream, node: &TcpStream, filter: &Mutex<Filter>) -> io:
         receive(&client, &mut arrived)?;
         let mut filter = filter.lock().expect("no thread panics");
         let mut replies = Vec::new();
-        while let Some((command, used)) = Answer::parse(&arrived)? {
+        while let Some((command, used)) = Reply::parse(&arrived)? {
             let line = elements(command).expect("a command has words").join(&b' ');
             let bytes: Vec<_> = arrived.drain(..used).collect();
             replies.extend(filter.reply(&String::from_utf8_lossy(&line), &bytes, node)?);
         }
-        filter.most_open = filter.most_open.max(replies.len());
+        filter.max_open = filter.max_open.max(replies.len());
         drop(filter);
         client.write_all(&replies)?;
     }
@@ -115,7 +115,7 @@ impl Filter {
 fn call(mut node: &TcpStream, command: &[u8]) -> io::Result<Vec<u8>> {
     node.write_all(command)?;
     let mut reply = Vec::new();
-    while Answer::parse(&reply)?.is_none() {
+    while Reply::parse(&reply)?.is_none() {
         receive(node, &mut reply)?;
     }
     Ok(reply)

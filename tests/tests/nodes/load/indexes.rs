@@ -291,7 +291,7 @@ fn a_follower_asks_for_the_indexes_that_the_snapshot_does_not_reveal() {
     }
 }
 
-/// The reply of Redis to FT.INFO, for an index on `book:` with the field `shelf`.
+/// The reply of Redis to FT.INFO, for an index on `account_for:` with the field `shelf`.
 pub(super) fn info_of_redis(field: &str) -> Vec<u8> {
     let start = b"*6\r\n+index_name\r\n+books\r\n+index_definition\r\n\
                   *6\r\n+key_type\r\n+HASH\r\n+default_score\r\n$1\r\n1\r\n+prefixes\r\n";
@@ -354,7 +354,7 @@ fn status_cuts_the_long_name_of_an_index() {
     until("status shows it", || run(&node.0, &["status"], "").1.contains(&row).then_some(()));
 }
 
-/// A node whose index `books` was flushed.
+/// A node whose index `accounts` was flushed.
 fn flushed_node(with_keys: bool) -> Node {
     let node = Node(Cluster::start_steady(1, &["--retention-s=1h"]));
     assert_eq!(node.ask(CREATE), "OK");
@@ -381,7 +381,7 @@ fn a_restore_skips_the_indexes_that_its_user_may_not_read() {
     assert_eq!(node.ask(QUERY), FOUND);
 }
 
-/// Gives the node another index `books`, and makes it refuse writes.
+/// Gives the node another index `accounts`, and makes it refuse writes.
 fn redefine_and_fill(node: &Node) {
     assert_eq!(node.ask("ft.create books prefix 1 book: schema year numeric"), "OK");
     node.ask("eval redis.call('set','large',string.rep('x',3000000)) 0");

@@ -1,4 +1,4 @@
-//! Large keys pass through backups and loads in pieces.
+//! Large keys pass through backups and loads in chunks.
 
 use std::path::Path;
 use std::process::Command;
@@ -125,10 +125,10 @@ fn neither_a_node_nor_a_client_holds_a_copy_of_a_large_key() {
     for _ in 0..BYTES >> 22 {
         assert!(node.cli(&["eval", add, "0"]).1);
     }
-    let before = node.0.most_memory(0);
+    let before = node.0.max_memory(0);
     assert_eq!(exchange(&node, &["SAVE", "QUIT"]), b"+OK\r\n+OK\r\n");
     assert!(exchange(&node, &SYNC).len() as u64 > BYTES);
-    let grown = node.0.most_memory(0) - before;
+    let grown = node.0.max_memory(0) - before;
     assert!(grown < BYTES / 2, "the node has taken {grown} further bytes");
 
     for name in &FORMATS[..2] {

@@ -18,7 +18,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use driftless::answer::put_command;
+use driftless::reply::put_command;
 use driftless_tests::cluster::{Cluster, binary, until};
 
 /// One node, and a folder for files.
@@ -146,7 +146,7 @@ fn rdb_files_of_redis_and_valkey_load() {
     for name in ["redis-6.2.rdb", "redis-8.8.rdb", "valkey-9.1.rdb"] {
         node.ask("flushall");
         node.load(&file(name), name != "redis-8.8.rdb", "Keys: 10.");
-        for (question, answer) in [
+        for (question, reply) in [
             ("pexpiretime text", "4000000000000"),
             ("get number", "-70000"),
             ("strlen long", "60"),
@@ -158,7 +158,7 @@ fn rdb_files_of_redis_and_valkey_load() {
             ("xpending stream g", "1 1-1 1-1 ann 1"),
             ("-n 3 get three", "3"),
         ] {
-            assert_eq!(node.ask(question), answer, "{name}: {question}");
+            assert_eq!(node.ask(question), reply, "{name}: {question}");
         }
     }
     assert_eq!(node.ask("hpexpiretime hash fields 2 a b"), "4000000000001 -1");
@@ -205,7 +205,7 @@ fn an_aof_loads_with_its_base_and_without_its_cut_tail() {
 #[test]
 fn files_as_people_save_them_give_the_right_result() {
     let node = Node::start();
-    for (name, succeeds, says, question, answer) in [
+    for (name, succeeds, says, question, reply) in [
         ("backup-cut.resp", true, "no header", "dbsize", "2"),
         ("multi-open.txt", false, "line 1: MULTI has no EXEC", "dbsize", "0"),
         ("bom-select.txt", true, "2 done", "-n 3 get a", "1"),
@@ -217,7 +217,7 @@ fn files_as_people_save_them_give_the_right_result() {
     ] {
         node.ask("flushall");
         node.load(&file(name), succeeds, says);
-        assert_eq!(node.ask(question), answer, "{name}");
+        assert_eq!(node.ask(question), reply, "{name}");
     }
     let path = node.write("exec", b"MULTI\nSET c x\nINCR c\nEXEC\n");
     node.load(&path, false, "line 3: ERR value is not an integer");

@@ -12,8 +12,8 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
-use driftless::answer::Answer;
-use driftless::value::elements;
+use driftless::local_client::value::elements;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, binary};
 
 /// How a run of the program has ended.
@@ -92,7 +92,7 @@ fn next_command(stream: &mut TcpStream) -> Option<String> {
     loop {
         stream.read_exact(&mut byte).ok()?;
         bytes.extend(byte);
-        if let Some((command, _)) = Answer::parse(&bytes).ok()? {
+        if let Some((command, _)) = Reply::parse(&bytes).ok()? {
             return String::from_utf8(elements(command)?.join(&b' ')).ok();
         }
     }

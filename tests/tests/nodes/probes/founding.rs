@@ -9,7 +9,7 @@ use crate::connections::client::Client;
 fn each_founder_is_healthy_before_the_next_one_starts() {
     for (nodes, login) in [(3, &[][..]), (5, &["--password", "secret"])] {
         let mut cluster = Cluster::reserved(nodes);
-        // No login is checked before the patience is over.
+        // No login is checked before the timeout is over.
         cluster.set_founders(&[&["--patience-ms=120s"], login].concat());
         for at in 0..nodes {
             cluster.restart(at);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use driftless::proto::SetRequest;
 use driftless::proto::kv_client::KvClient;
 use driftless::settings::Flags;
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::http::get;
 use tonic::transport::Channel;
 use tonic_health::pb::HealthCheckRequest;
@@ -30,14 +30,14 @@ fn lone(arguments: &[&str]) -> Cluster {
     cluster
 }
 
-/// No command runs out of this patience.
+/// No command runs out of this timeout.
 fn patient() -> Flags {
-    Flags { patience_ms: Some(2 * PATIENCE.as_millis() as u64), ..Flags::default() }
+    Flags { patience_ms: Some(2 * TIMEOUT.as_millis() as u64), ..Flags::default() }
 }
 
 fn sent(address: SocketAddr, bytes: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(bytes).unwrap();
     stream
 }
@@ -65,15 +65,15 @@ async fn channel(address: SocketAddr) -> Channel {
 }
 
 #[test]
-fn probes_status_and_info_tell_the_progress_without_waiting_for_the_patience() {
+fn probes_status_and_info_tell_the_progress_without_waiting_for_the_timeout() {
     let mut cluster = lone(&[]);
     let node = Braked::replace(&mut cluster, 0, patient(), 0);
     assert!(passes(&cluster, 0, "/health/live"));
     for probe in ["/health", "/health/ready?or-founding", AFTER_CATCH_UP, CAUGHT_UP, "/status", "/"]
     {
-        let answer = get(cluster.http_address(0), probe);
-        assert_eq!(answer.status, 503, "{probe}");
-        assert!(String::from_utf8_lossy(&answer.body).contains(LOADS), "{probe}");
+        let reply = get(cluster.http_address(0), probe);
+        assert_eq!(reply.status, 503, "{probe}");
+        assert!(String::from_utf8_lossy(&reply.body).contains(LOADS), "{probe}");
     }
     for words in [&["status"][..], &["status", "--json"], &["status", "-a", "any"], &["health"]] {
         let said = run(&cluster, 0, words).unwrap_err();
@@ -97,7 +97,7 @@ fn probes_status_and_info_tell_the_progress_without_waiting_for_the_patience() {
 }
 
 #[test]
-fn commands_get_an_error_after_the_patience_and_their_connections_work_later() {
+fn commands_get_an_error_after_the_timeout_and_their_connections_work_later() {
     let mut cluster = lone(&[]);
     let node =
         Braked::replace(&mut cluster, 0, Flags { patience_ms: Some(200), ..<_>::default() }, 0);
@@ -138,7 +138,7 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
     let resp = |key: &str| encode(&format!("SET {key} 1"));
     let large = |key: &str| encode(&format!("SET {key} {}", "x".repeat(2 << 20)));
     let line = |key: &str| format!("SET {key} 1\n").into_bytes();
-    let doors = [
+    let listeners = [
         (cluster.address(0), &resp as &dyn Fn(&str) -> Vec<u8>, "+OK"),
         (cluster.address(0), &large, "+OK"),
         (cluster.cluster_address(0), &resp, "+OK"),
@@ -146,7 +146,7 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
         (cluster.http_address(0), &put, " 20"),
     ];
     let mut waiting = Vec::new();
-    for (number, (address, write, done)) in doors.into_iter().enumerate() {
+    for (number, (address, write, done)) in listeners.into_iter().enumerate() {
         sent(address, &write("closed")).shutdown(Shutdown::Both).unwrap();
         let mut stream = sent(address, &write("closed"));
         let mut refusal = String::new();
@@ -175,8 +175,8 @@ fn a_write_runs_after_the_loading_unless_its_client_has_closed() {
         open.unwrap();
     });
     for (stream, done) in waiting {
-        let answer = first_line(&stream);
-        assert!(answer.contains(done), "{answer}");
+        let reply = first_line(&stream);
+        assert!(reply.contains(done), "{reply}");
     }
     let mut client = Client::connect(cluster.address(0));
     assert_eq!([client.ask("EXISTS closed"), client.ask("DBSIZE")], ["0", "7"]);
@@ -191,14 +191,14 @@ fn an_empty_lone_node_stores_a_line_whose_client_has_closed_its_sending_half() {
         for address in addresses {
             scope.spawn(move || {
                 // A pause between two tries would miss the moment in which the node loads.
-                let end = Instant::now() + PATIENCE;
+                let end = Instant::now() + TIMEOUT;
                 let tries = repeat_with(|| TcpStream::connect(address));
                 let stream = tries.take_while(|_| Instant::now() < end).find_map(Result::ok);
                 let mut stream = stream.expect("the port opens");
                 stream.write_all(b"SET colour blue\n").unwrap();
                 stream.shutdown(Shutdown::Write).unwrap();
-                let answer = first_line(&stream);
-                assert!(answer.contains("OK"), "{answer}");
+                let reply = first_line(&stream);
+                assert!(reply.contains("OK"), "{reply}");
             });
         }
         cluster.spawn(0);

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::os::unix::net::UnixListener;
 use std::thread;
 
-use driftless::answer::put_command;
+use driftless::reply::put_command;
 use driftless_tests::cluster::Cluster;
 
 use super::Shell;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use driftless::answer::put_command;
+use driftless::reply::put_command;
 use driftless_tests::cluster::{Cluster, binary, until};
 
 use super::{Dir, assert_has, sample};
@@ -39,15 +39,15 @@ fn serve_refusal(dir: &Dir) -> String {
 
 #[test]
 fn the_first_start_loads_the_files_that_redis_would_load_once() {
-    for (line, answers) in [("", "v nil 1"), (AOF, "nil 3 3")] {
+    for (line, replies) in [("", "v nil 1"), (AOF, "nil 3 3")] {
         let dir = Dir::new();
         dir.write("dump.rdb", sample("dump.rdb"));
         write_aof(&dir, &arrays(["INCR visits"; 2]));
         let server = dir.start(line);
         let said = server.ask("hget h f; select 3; get three; select 0; incr visits");
-        assert_eq!(said.replace(" OK", ""), answers, "{line}");
+        assert_eq!(said.replace(" OK", ""), replies, "{line}");
         drop(server);
-        assert_eq!(dir.start(line).ask("get visits"), answers[answers.len() - 1..], "{line}");
+        assert_eq!(dir.start(line).ask("get visits"), replies[replies.len() - 1..], "{line}");
         assert_eq!(dir.read("dump.rdb"), sample("dump.rdb"));
     }
 }
@@ -86,8 +86,8 @@ fn indexes_come_from_the_files_of_redis_and_go_into_the_dump() {
         let next = Dir::new();
         next.write("dump.rdb", dir.read("dump.rdb"));
         for server in [server, next.start("")] {
-            let answers = server.ask("ft._list; ft.search parts brass nocontent");
-            assert_eq!(answers, format!("{names} 1 part:1"));
+            let replies = server.ask("ft._list; ft.search parts brass nocontent");
+            assert_eq!(replies, format!("{names} 1 part:1"));
         }
     }
 }

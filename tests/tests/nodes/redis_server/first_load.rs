@@ -83,12 +83,12 @@ fn a_key_that_has_expired_lives_only_if_a_later_command_renews_it() {
     // Zeros stand for no checksum.
     let end = dump.len() - 8;
     dump[end..].fill(0);
-    for (line, answers) in [("", "nil nil nil nil 3"), (AOF, "2 nil 1 nil 3")] {
+    for (line, replies) in [("", "nil nil nil nil 3"), (AOF, "2 nil 1 nil 3")] {
         let dir = Dir::new();
         dir.write("dump.rdb", &dump);
         write_aof(&dir, &arrays(["INCR kept", "PERSIST kept", "HPERSIST hash FIELDS 1 a"]));
         dir.write("appendonlydir/appendonly.aof.1.base.rdb", &dump);
-        assert_eq!(dir.start(line).ask("mget kept gone; hmget hash a b c"), answers, "{line}");
+        assert_eq!(dir.start(line).ask("mget kept gone; hmget hash a b c"), replies, "{line}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
-use driftless_tests::cluster::{PATIENCE, binary, until};
+use driftless_tests::cluster::{TIMEOUT, binary, until};
 
 use super::{Dir, READY, assert_has};
 
@@ -131,7 +131,7 @@ fn a_daemon_has_its_pidfile_and_logfile_when_its_parent_ends() {
 fn systemd_learns_of_the_start_and_of_the_stop() {
     let dir = Dir::new();
     let systemd = UnixDatagram::bind(dir.0.join("notify")).expect("the path is free");
-    systemd.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+    systemd.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
     let notification = || {
         let mut bytes = [0; 200];
         let count = systemd.recv(&mut bytes).expect("the server notifies");

@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use driftless::answer::{Answer, put_command};
-use driftless_tests::cluster::{PATIENCE, binary, free_port, until};
+use driftless::reply::{Reply, put_command};
+use driftless_tests::cluster::{TIMEOUT, binary, free_port, until};
 use driftless_tests::running::Running;
 use rustix::process::Signal;
 
@@ -117,7 +117,7 @@ impl Drop for Dir {
 }
 
 impl Server {
-    /// Sends commands with `;` between them on a new connection. Returns the words of the answers.
+    /// Sends commands with `;` between them on a new connection. Returns the words of the replies.
     pub(crate) fn ask(&self, commands: &str) -> String {
         ask(self.connect(), commands)
     }
@@ -125,7 +125,7 @@ impl Server {
     fn connect(&self) -> TcpStream {
         let connect = || TcpStream::connect(("127.0.0.1", self.port)).ok();
         let stream = until("the server listens", connect);
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout can be set");
         stream
     }
 
@@ -167,39 +167,39 @@ impl Server {
     }
 }
 
-/// See [`Server::ask`]. A closed connection ends the answers.
+/// See [`Server::ask`]. A closed connection ends the replies.
 fn ask(mut stream: impl Read + Write, commands: &str) -> String {
     let mut said = Vec::new();
     for command in commands.split(';') {
         let words: Vec<_> = command.split_whitespace().map(|it| it.trim_matches('"')).collect();
         let mut bytes = Vec::new();
         put_command(&mut bytes, &words);
-        let answer = stream.write_all(&bytes).ok().and_then(|()| receive(&mut stream));
-        said.extend(answer.as_ref().map(text_of));
+        let reply = stream.write_all(&bytes).ok().and_then(|()| receive(&mut stream));
+        said.extend(reply.as_ref().map(text_of));
     }
     said.join(" ")
 }
 
-fn receive(stream: &mut impl Read) -> Option<Answer> {
+fn receive(stream: &mut impl Read) -> Option<Reply> {
     let mut bytes = Vec::new();
-    let mut piece = [0; 4096];
+    let mut chunk = [0; 4096];
     loop {
-        let count = stream.read(&mut piece).ok().filter(|count| *count > 0)?;
-        bytes.extend(&piece[..count]);
-        if let Some((answer, _)) = Answer::parse(&bytes).expect("it is an answer") {
-            return Some(answer);
+        let count = stream.read(&mut chunk).ok().filter(|count| *count > 0)?;
+        bytes.extend(&chunk[..count]);
+        if let Some((reply, _)) = Reply::parse(&bytes).expect("it is an answer") {
+            return Some(reply);
         }
     }
 }
 
 /// Of an error, only the code.
-fn text_of(answer: &Answer) -> String {
-    match answer {
-        Answer::Simple(text) => text.clone(),
-        Answer::Error(text) => text.split(' ').next().unwrap_or_default().to_owned(),
-        Answer::Integer(number) => number.to_string(),
-        Answer::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-        Answer::Array(parts) => parts.iter().map(text_of).collect::<Vec<_>>().join(" "),
+fn text_of(reply: &Reply) -> String {
+    match reply {
+        Reply::Simple(text) => text.clone(),
+        Reply::Error(text) => text.split(' ').next().unwrap_or_default().to_owned(),
+        Reply::Integer(number) => number.to_string(),
+        Reply::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        Reply::Array(parts) => parts.iter().map(text_of).collect::<Vec<_>>().join(" "),
         _ => "nil".to_owned(),
     }
 }

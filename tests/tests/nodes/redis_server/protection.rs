@@ -67,7 +67,7 @@ mod linux {
     fn protected_mode_refuses_strangers_while_default_has_no_password() {
         let dir = Dir::new();
         let server = dir.start("--save \"\" --user ann on >a +@all");
-        for (change, answer) in [
+        for (change, reply) in [
             ("ping", "DENIED"),
             ("config set requirepass p", "OK PONG"),
             ("auth p; acl setuser default nopass", "DENIED"),
@@ -75,16 +75,16 @@ mod linux {
             ("config set protected-mode yes", "DENIED"),
         ] {
             server.ask(change);
-            assert_eq!(ask_as_stranger(&server, "auth ann a; ping"), answer, "{change}");
+            assert_eq!(ask_as_stranger(&server, "auth ann a; ping"), reply, "{change}");
         }
-        for (flags, answer) in [
+        for (flags, reply) in [
             ("--protected-mode no", "PONG"),
             ("--requirepass p", "NOAUTH"),
             ("--requirepass \"\"", "DENIED"),
             ("--requirepass p --user default on nopass +@all", "DENIED"),
         ] {
             let server = dir.start(&format!("--save \"\" {flags}"));
-            assert_eq!(ask_as_stranger(&server, "ping"), answer, "{flags}");
+            assert_eq!(ask_as_stranger(&server, "ping"), reply, "{flags}");
         }
     }
 

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use super::files::{AOF, write_aof};
 use super::{Dir, Server, ask, assert_has, sample};
 
-/// The answers of a server that has only these files, as Redis would.
+/// The replies of a server that has only these files, as Redis would.
 fn ask_files(dir: &Dir, names: &str, line: &str, commands: &str) -> String {
     let other = Dir::new();
     dir.shell(&format!("cp -r {names} {}", other.path("")));
@@ -111,8 +111,8 @@ fn the_dump_of_a_stop_has_every_acknowledged_write() {
     let server = dir.start("");
     let client = server.connect();
     let writer = thread::spawn(move || {
-        let answers = std::iter::repeat_with(|| ask(&client, "incr a").parse::<u64>().ok());
-        answers.map_while(|it| it).last()
+        let replies = std::iter::repeat_with(|| ask(&client, "incr a").parse::<u64>().ok());
+        replies.map_while(|it| it).last()
     });
     until("it writes", || (server.ask("exists a") == "1").then_some(()));
     server.stop();

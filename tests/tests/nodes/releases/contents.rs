@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
-use driftless::clock;
+use driftless::system::clock;
 use driftless_core::WallTime;
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;

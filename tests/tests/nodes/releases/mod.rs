@@ -28,7 +28,7 @@ use crate::catalog::play;
 
 const KEYS: &str = include_str!("../../../releases/0.1.0/keys.txt");
 const FIRST_KEYS: &str = include_str!("../../../releases/0c079ce/keys.txt");
-/// The answer of `ACL LIST`, without the hashes of passwords.
+/// The reply of `ACL LIST`, without the hashes of passwords.
 const USERS: [&str; 2] = [
     "user alice on # ~app:* resetchannels -@all +@read +set",
     "user default on settingspass ~* &* +@all",
@@ -375,8 +375,8 @@ fn check_users(connection: &mut Connection) {
     assert_eq!(users.iter().map(without_hashes).collect::<Vec<_>>(), USERS);
 
     let mut error_of = |words: &[&str]| {
-        let answer: RedisResult<()> = cmd(words[0]).arg(&words[1..]).query(connection);
-        answer.err().map(|error| error.code().unwrap_or_default().to_owned())
+        let reply: RedisResult<()> = cmd(words[0]).arg(&words[1..]).query(connection);
+        reply.err().map(|error| error.code().unwrap_or_default().to_owned())
     };
     assert_eq!(error_of(&["AUTH", "alice", "herring"]).as_deref(), Some("WRONGPASS"));
     assert_eq!(error_of(&["AUTH", "alice", "swordfish"]), None);

@@ -14,11 +14,11 @@ use crate::releases::{Unpacked, files};
 fn old_peer() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
-    thread::spawn(move || listener.incoming().flatten().for_each(|stream| _ = answer(stream)));
+    thread::spawn(move || listener.incoming().flatten().for_each(|stream| _ = reply(stream)));
     address
 }
 
-fn answer(mut stream: TcpStream) -> std::io::Result<()> {
+fn reply(mut stream: TcpStream) -> std::io::Result<()> {
     let mut bytes = vec![0; 8];
     stream.read_exact(&mut bytes)?;
     let body = usize::from(u16::from_le_bytes([bytes[6], bytes[7]]));

@@ -28,13 +28,13 @@ fn preview(http: SocketAddr, query: &str) -> Value {
     get(http, &format!("/keys/preview?{query}")).json()
 }
 
-/// A preview, for which the engines have sent at most `most` bytes.
-fn cheap_preview(http: SocketAddr, url: &str, query: &str, most: u64) -> Value {
+/// A preview, for which the engines have sent at most `max` bytes.
+fn cheap_preview(http: SocketAddr, url: &str, query: &str, max: u64) -> Value {
     let sent = || Info::ask(url).unwrap().number("total_net_output_bytes");
     let before = sent();
     let found = preview(http, query);
     let bytes = sent() - before;
-    assert!(bytes <= most, "{query} took {bytes} bytes");
+    assert!(bytes <= max, "{query} took {bytes} bytes");
     found
 }
 

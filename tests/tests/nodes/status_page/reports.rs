@@ -171,7 +171,7 @@ fn each_report_needs_its_right(cluster: &Cluster, client: &mut Connection) {
         until("the other nodes answer for this user", || {
             (ask(allowed, &format!("/{report}")).json()["missing"] == json!([])).then_some(())
         });
-        let now = driftless::clock::wall().0;
+        let now = driftless::system::clock::wall().0;
         for path in [format!("/{report}"), format!("/stats/{report}?signed_at={now}")] {
             assert_eq!(ask(allowed, &path).status, 200, "{path}");
             assert_eq!(ask("ann:wrong", &path).status, 401, "{path}");

@@ -85,7 +85,7 @@ fn the_redis_port_gives_tools_no_other_paths_and_no_files_without_a_login() {
         ("/metrics", " 404 "),
         ("/", " 404 "),
     ] {
-        let answer = status(path);
-        assert!(answer.contains(code), "{path}: {answer}");
+        let reply = status(path);
+        assert!(reply.contains(code), "{path}: {reply}");
     }
 }

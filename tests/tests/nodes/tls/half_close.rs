@@ -8,7 +8,7 @@ use driftless_tests::cluster::IO_THREADS;
 use super::{Authority, Place, arguments, config, connect, start};
 
 fn replies_to(requests: &str, address: SocketAddr, authority: &Authority) -> String {
-    let mut client = connect(address, &config(authority, None, "")).expect("the door is open");
+    let mut client = connect(address, &config(authority, None, "")).expect("the port is open");
     client.write_all(requests.as_bytes()).and_then(|()| client.flush()).expect("the node listens");
     client.sock.shutdown(Shutdown::Write).expect("it is open");
     let mut replies = String::new();

@@ -1,6 +1,6 @@
 //! Where clients need certificates, a new node needs that of a node.
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{Cluster, until};
 
 use super::{Authority, BOTH, Pair, Place, arguments, config, connect, redis, start};
@@ -20,7 +20,7 @@ fn only_the_certificate_of_a_node_joins_with_or_without_tls_between_nodes() {
         let write = |cluster: &Cluster, at| {
             until("a write succeeds", || {
                 let mut stream = connect(cluster.address(at), &client).ok()?;
-                matches!(redis(&mut stream, &["SET", "a", "1"]), Answer::Simple(_)).then_some(())
+                matches!(redis(&mut stream, &["SET", "a", "1"]), Reply::Simple(_)).then_some(())
             });
         };
         write(&cluster, 0);

@@ -1,8 +1,8 @@
 //! TLS clients of a node that reads its disk.
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless::settings::Flags;
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 
 use super::{
     Authority, Place, arguments, assert_plain_text_is_refused, config, connect, http, redis, start,
@@ -16,7 +16,7 @@ fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
     let arguments = arguments(&place, &authority, &authority.node());
     let mut cluster = start(1, &arguments, &[]);
     let plain = config(&authority, None, "");
-    let ok = Answer::Simple("OK".to_owned());
+    let ok = Reply::Simple("OK".to_owned());
     assert_eq!(redis(&mut connect(cluster.address(0), &plain).unwrap(), &["SET", "a", "1"]), ok);
     let flags = Flags {
         tls_cert: Some(arguments[1].clone().into()),
@@ -24,7 +24,7 @@ fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
         tls_ca: Some(arguments[5].clone().into()),
         tls_doors: Some(true),
         tls_nodes: Some(true),
-        patience_ms: Some(PATIENCE.as_millis() as u64),
+        patience_ms: Some(TIMEOUT.as_millis() as u64),
         ..Flags::default()
     };
     let node = Braked::replace(&mut cluster, 0, flags, 0);
@@ -33,8 +33,8 @@ fn a_loading_node_answers_only_by_tls_and_keeps_the_sessions() {
     assert!(probe.contains(" 503 ") && probe.contains("is loading"), "{probe}");
     let mut client = connect(cluster.address(0), &plain).unwrap();
     assert_eq!(redis(&mut client, &["SELECT", "1"]), ok);
-    let Answer::Bulk(info) = redis(&mut client, &["INFO"]) else { panic!("INFO is a text") };
+    let Reply::Bulk(info) = redis(&mut client, &["INFO"]) else { panic!("INFO is a text") };
     assert!(String::from_utf8_lossy(&info).contains("loading:1"));
     node.reads.release();
-    assert_eq!(redis(&mut client, &["INCR", "a"]), Answer::Integer(1));
+    assert_eq!(redis(&mut client, &["INCR", "a"]), Reply::Integer(1));
 }

@@ -37,10 +37,10 @@ fn a_connection_file_holds_or_names_its_certificates() {
         assert!(ended.output.contains(&ours.to_string()), "{ended:?}");
     }
 
-    let answers =
+    let replies =
         |flags: &str| run(&format!("cli -u {beside} {flags}"), "CONFIG GET port\n").output;
-    assert_eq!(answers("--insecure"), format!("port\n{}\n", theirs.port()));
+    assert_eq!(replies("--insecure"), format!("port\n{}\n", theirs.port()));
     let their_ca = elsewhere.0.join("ca.pem").display().to_string();
-    assert_eq!(answers(&format!("--cacert {their_ca}")), format!("port\n{}\n", theirs.port()));
-    assert_eq!(answers("--sni localhost"), format!("port\n{}\n", ours.port()));
+    assert_eq!(replies(&format!("--cacert {their_ca}")), format!("port\n{}\n", theirs.port()));
+    assert_eq!(replies("--sni localhost"), format!("port\n{}\n", ours.port()));
 }

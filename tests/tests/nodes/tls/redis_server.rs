@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
-use driftless::answer::Answer;
+use driftless::reply::Reply;
 use driftless_tests::cluster::{binary, free_port, until};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
 
@@ -43,7 +43,7 @@ fn a_tls_port_beside_a_plain_one_asks_for_certificates_by_default() {
     let server = dir.start(&line(port, "--tls-ca-cert-file ca.pem"));
     assert_eq!(server.ask("set a 1"), "OK");
     let mut stream = connect(at(port), &known).expect("the port is open");
-    assert_eq!(redis(&mut stream, &["GET", "a"]), Answer::Bulk(b"1".to_vec()));
+    assert_eq!(redis(&mut stream, &["GET", "a"]), Reply::Bulk(b"1".to_vec()));
     assert!(is_refused(at(port), &anonymous) && is_refused(at(port), &foreign));
     let mut plain = TcpStream::connect(at(port)).expect("it is open");
     let mut said = Vec::new();

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use driftless::answer::Answer;
-use driftless::clock;
+use driftless::reply::Reply;
+use driftless::system::clock;
 use driftless_tests::cluster::until;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use rustix::process::Signal;
@@ -88,7 +88,7 @@ fn a_full_node_refuses_clients_but_not_tools() {
 
     let config = config(&authority, None, "");
     let login = ["AUTH", "right"];
-    let ok = Answer::Simple("OK".to_owned());
+    let ok = Reply::Simple("OK".to_owned());
     let mut clients = Vec::new();
     for _ in 0..2 {
         let mut client = connect(address, &config).unwrap();
@@ -96,7 +96,7 @@ fn a_full_node_refuses_clients_but_not_tools() {
         clients.push(client);
     }
     let mut surplus = connect(address, &config).unwrap();
-    let refusal = Answer::Error("ERR max number of clients reached".to_owned());
+    let refusal = Reply::Error("ERR max number of clients reached".to_owned());
     assert_eq!(redis(&mut surplus, &login), refusal);
     expect(status(), 1, &[PROBLEM]);
     let health: Vec<_> = ["health", "--password=right"]

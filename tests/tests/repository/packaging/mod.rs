@@ -313,8 +313,8 @@ fn probes_and_services_fit_the_node() {
     let container = &pod["containers"][0];
     let names: BTreeSet<&str> =
         list(&container["ports"]).iter().map(|port| text(&port["name"])).collect();
-    let described = root().join("node/src/doors/http/openapi.json");
-    let described = fs::read_to_string(described).expect("the door describes itself");
+    let described = root().join("node/src/protocols/http/openapi.json");
+    let described = fs::read_to_string(described).expect("the API describes itself");
     let described: Value = serde_json::from_str(&described).expect("in JSON");
     for (probe, path) in [
         ("startupProbe", "/health/live"),

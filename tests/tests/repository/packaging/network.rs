@@ -42,7 +42,7 @@ impl Node {
 /// On macOS, a connection keeps no listener from its port.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_door_opens_once_another_program_has_freed_its_port() {
+fn a_listener_opens_once_another_program_has_freed_its_port() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut holder = TcpStream::connect(server.local_addr().unwrap()).unwrap();
     let held = holder.local_addr().unwrap();
@@ -55,7 +55,7 @@ fn a_door_opens_once_another_program_has_freed_its_port() {
     drop(server.accept().unwrap());
     assert_eq!(holder.read(&mut [0]).unwrap(), 0);
     drop(holder);
-    until("the door is open", || TcpStream::connect(held).ok());
+    until("the port is open", || TcpStream::connect(held).ok());
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn connections_of_a_node_keep_no_other_node_from_its_port() {
             bound += u8::from(net::bind_ports(link.local_addr().unwrap(), 1).await.is_ok());
         }
         assert!(bound > 0);
-        let listened = net::bind_door(server.local_addr().unwrap()).await;
+        let listened = net::bind_listener(server.local_addr().unwrap()).await;
         assert!(listened.is_err(), "the port of a listener is no matter of chance");
     });
 }

@@ -5,7 +5,7 @@ mod encode;
 
 use alloc::{format, vec, vec::Vec};
 
-use super::{Call, FIRST_OF_JSON, Flow, Functions, MOST_DEPTH};
+use super::{Call, FIRST_OF_JSON, Flow, Functions, MAX_DEPTH};
 use crate::error::{Error, Result};
 use crate::heap::{Closure, Heap};
 use crate::library::LibraryBuilder;
@@ -59,12 +59,12 @@ enum Domain {
 impl Setting {
     fn default_and_domain(self) -> (i64, Domain) {
         const SWITCH: Domain = Domain::Words(&["off", "on"]);
-        let from = |least| Domain::Between(least, i32::MAX.into());
+        let from = |min| Domain::Between(min, i32::MAX.into());
         match self {
             Self::MarksArrays | Self::ConvertsSparse => (0, SWITCH),
             Self::DecodesInvalidNumbers | Self::KeepsBuffer => (1, SWITCH),
             Self::EncodesInvalidNumbers => (0, Domain::Words(&["off", "on", "null"])),
-            Self::DecodeDepth | Self::EncodeDepth => (MOST_DEPTH as i64, from(1)),
+            Self::DecodeDepth | Self::EncodeDepth => (MAX_DEPTH as i64, from(1)),
             Self::Precision => (14, Domain::Between(1, 14)),
             Self::SparseRatio => (2, from(0)),
             Self::SparseSafe => (10, from(0)),
@@ -92,7 +92,7 @@ impl Settings {
     }
 
     fn depth(self, setting: Setting, heap: &Heap) -> usize {
-        (self.get(setting, heap) as usize).min(MOST_DEPTH)
+        (self.get(setting, heap) as usize).min(MAX_DEPTH)
     }
 }
 
@@ -126,11 +126,9 @@ fn choice(call: &mut Call<'_>, number: usize, domain: &Domain) -> Result<i64> {
     match (domain, call.value(number).unpack()) {
         (Domain::Words(_), Unpacked::Boolean(truth)) => Ok(truth.into()),
         (Domain::Words(words), _) => call.option(number, words).map(|place| place as i64),
-        (&Domain::Between(least, most), _) => {
-            Some(call.int(number)?).filter(|chosen| (least..=most).contains(chosen)).ok_or_else(
-                || Error::argument(1, format!("expected integer between {least} and {most}")),
-            )
-        }
+        (&Domain::Between(min, max), _) => Some(call.int(number)?)
+            .filter(|chosen| (min..=max).contains(chosen))
+            .ok_or_else(|| Error::argument(1, format!("expected integer between {min} and {max}"))),
     }
 }
 

@@ -55,7 +55,7 @@ pub(super) fn place(dice: &mut Dice) -> [i16; 2] {
 
 impl Item {
     pub(super) fn new(dice: &mut Dice, is_json: bool) -> Self {
-        let most = if is_json { 2 } else { 1 };
+        let max = if is_json { 2 } else { 1 };
         let text = |dice: &mut Dice| {
             // Some positions are more than 127 apart.
             let filler = vec!["x"; if dice.one_in(30) { 130 } else { 0 }];
@@ -63,11 +63,11 @@ impl Item {
         };
         Self {
             version: dice.below(1 << 20) as u64,
-            texts: [(); 2].map(|()| dice.some(0, most, text)),
+            texts: [(); 2].map(|()| dice.some(0, max, text)),
             tags: dice.some(0, 3, |dice| dice.pick(&TAGS)),
             owner: dice.below(100),
-            numbers: dice.some(0, most, small),
-            places: dice.some(0, most, place),
+            numbers: dice.some(0, max, small),
+            places: dice.some(0, max, place),
             vector: (!dice.one_in(5)).then(|| [small(dice), small(dice)]),
             is_broken: dice.one_in(15),
             deadline: dice.one_in(5).then(|| dice.pick(&[0, NOW, NOW + 1, u64::MAX])),

@@ -1,4 +1,4 @@
-//! Random queries, and their answers by a scan of all documents.
+//! Random queries, and their replies by a scan of all documents.
 
 use std::cmp::Ordering;
 

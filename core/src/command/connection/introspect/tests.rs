@@ -8,7 +8,7 @@ use crate::command::spec::access::{ACCESS, OW, RO, RW, UPDATE};
 use crate::command::spec::category::{LIST, SCRIPTING, SORTEDSET, STREAM};
 use crate::command::spec::flag::{BLOCKING, DENYOOM, NO_MANDATORY_KEYS, READONLY, WRITE};
 use crate::resp::Proto;
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 
 const fn command(name: &'static str, arity: i8, flags: u32, keys: &'static [KeySpec]) -> Spec {
     Spec::new(name, arity, Run::Engine, flags).keys(keys)
@@ -60,7 +60,7 @@ const ROWS: &[Spec] = &[
     .categories(SORTEDSET),
 ];
 
-/// The words of an answer, and the lengths of its lists.
+/// The words of a reply, and the lengths of its lists.
 fn shown(put: impl FnOnce(&mut Reply<'_>)) -> String {
     let mut out = Vec::new();
     put(&mut Reply::new(&mut out, Proto::Resp2));
@@ -107,11 +107,11 @@ fn keys_behind_a_count_or_a_word_are_found() {
 #[test]
 fn no_arguments_lead_past_the_end() {
     let words: [&[u8]; 8] = [b"0", b"1", b"2", b"3", b"-1", b"streams", b"store", b"by"];
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     for _ in 0..20_000 {
-        let spec = ROWS[chance.up_to(ROWS.len() as u64 - 1) as usize];
-        let count = chance.between(spec.arity.unsigned_abs().into(), 8);
-        let word = |_| words[chance.up_to(words.len() as u64 - 1) as usize];
+        let spec = ROWS[rng.up_to(ROWS.len() as u64 - 1) as usize];
+        let count = rng.between(spec.arity.unsigned_abs().into(), 8);
+        let word = |_| words[rng.up_to(words.len() as u64 - 1) as usize];
         let parts: Vec<&[u8]> = (0..count).map(word).collect();
         let mut buffer = ArgsBuffer::default();
         let mut bytes = Vec::new();

@@ -6,16 +6,16 @@
 use driftless_json::{Document, Kind, Matches, Number, Steps, Value, position};
 
 use crate::command::connection::{container, help};
-use crate::command::numbers::integer;
 use crate::command::run::{Done, Stop, View};
-use crate::command::sorted_sets::ScoreText;
 use crate::command::spec::access::RO;
 use crate::command::spec::{Argument, KEY, KeySpec, Spec};
 use crate::command::types::json::fault::{NO_KEY, type_name, wrong_kind};
 use crate::command::types::json::target::Target;
 use crate::command::types::json::work::{Read, string_len};
 use crate::command::types::json::{GROUP, KEY_AND_PATH, PATH, SINCE, TYPE, VALUE, reading};
-use crate::resp::{Args, MOST_DEPTH, Proto, Reply};
+use crate::command::types::numbers::integer;
+use crate::command::types::sorted_sets::ScoreText;
+use crate::resp::{Args, MAX_DEPTH, Proto, Reply};
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
@@ -47,7 +47,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 /// a transaction adds some levels.
 const RESP_LEVELS: usize = 24;
 const TOO_DEEP: &str = "ERR JSON.RESP returns at most 24 levels: use JSON.GET";
-const _: () = assert!(RESP_LEVELS + 4 <= MOST_DEPTH);
+const _: () = assert!(RESP_LEVELS + 4 <= MAX_DEPTH);
 
 type Put = Done<'static>;
 

@@ -9,7 +9,7 @@ pub(super) const NO_KEY: &str = "ERR could not perform this operation on a key t
 pub(super) const NOT_AT_ROOT: &str = "ERR new objects must be created at the root";
 
 /// The bytes of a path that an error quotes.
-const QUOTED_MOST: usize = 256;
+const MAX_QUOTED: usize = 256;
 
 /// An error whose text has variable parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Fault<'_> {
                     Some(Kind::Boolean) => (" or not a ", "bool"),
                     Some(kind) => (" or not a ", kind.name()),
                 };
-                let path = &path[..path.len().min(QUOTED_MOST)];
+                let path = &path[..path.len().min(MAX_QUOTED)];
                 let [or, kind] = [or, kind].map(str::as_bytes);
                 reply.error_bytes(&[b"ERR Path '", path, b"' does not exist", or, kind]);
             }

@@ -67,7 +67,7 @@ fn options_of_get<'a>(
 ) -> Result<(Layout<'a>, Vec<Target<'a>>), Stop<'a>> {
     let mut layout = Layout::default();
     let mut targets = Vec::new();
-    let mut room = PATH_BYTES_MAX;
+    let mut headroom = PATH_BYTES_MAX;
     let mut words = args.iter().skip(2).peekable();
     while let Some(word) = words.next() {
         let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
@@ -81,7 +81,7 @@ fn options_of_get<'a>(
             return Err(NO_FORMAT.into());
         } else if !is("NOESCAPE") {
             targets.push(Target::parse(word, edition)?);
-            room = room.checked_sub(word.len()).ok_or(LONG_PATHS)?;
+            headroom = headroom.checked_sub(word.len()).ok_or(LONG_PATHS)?;
         }
     }
     if targets.is_empty() {
@@ -175,9 +175,9 @@ impl Text<'_, '_> {
         Ok(())
     }
 
-    fn add(&mut self, piece: &[u8]) -> Result<(), Limit> {
-        if self.reserve(piece.len())? {
-            self.bytes.extend_from_slice(piece);
+    fn add(&mut self, chunk: &[u8]) -> Result<(), Limit> {
+        if self.reserve(chunk.len())? {
+            self.bytes.extend_from_slice(chunk);
         }
         Ok(())
     }

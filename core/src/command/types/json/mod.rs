@@ -30,13 +30,13 @@ pub(super) const TYPE: ModuleType = ModuleType {
     value_type: Type::Json,
     level: Level::RELEASE_0_7,
     id: ModuleId::new(Type::Json.name(), 3),
-    most_bytes: work::DOCUMENT_MOST,
+    max_bytes: work::MAX_DOCUMENT,
     reads: "JSON.GET",
     comparable: |text, out, floats| {
         driftless_json::sorted(text, out, floats).map_err(|_| Malformed)
     },
     normalize: |text, out| driftless_json::compact(text, out).map(drop).map_err(|_| Malformed),
-    later: (4, |cbor| driftless_json::from_cbor(cbor, work::DOCUMENT_MOST).ok_or(Malformed)),
+    later: (4, |cbor| driftless_json::from_cbor(cbor, work::MAX_DOCUMENT).ok_or(Malformed)),
 };
 
 /// The commands whose keys may lie in several partitions.

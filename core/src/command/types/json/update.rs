@@ -6,7 +6,6 @@ use driftless_json::{Document, Edit, Kind, Matches, Number, Steps, Value, positi
 
 use crate::command::budget::ELEMENT_BYTES;
 use crate::command::edition::Edition;
-use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Stop};
 use crate::command::spec::{Argument, KEY, Spec};
 use crate::command::types::json::facts::put_number;
@@ -14,6 +13,7 @@ use crate::command::types::json::fault::wrong_kind;
 use crate::command::types::json::target::Target;
 use crate::command::types::json::work::{Write, afford_arguments, string_len};
 use crate::command::types::json::{PATH, VALUE, growing, writing};
+use crate::command::types::numbers::integer;
 use crate::resp::{Args, Proto, Reply};
 
 const INDEX: Argument = Argument::integer("index");
@@ -162,7 +162,7 @@ fn change_each<'a, 'new>(
 ) -> Done<'a> {
     let mut outcomes = Outcomes::new(target, kind, reply);
     Write::run(args, apply, |write| {
-        let most = write.unclaimed();
+        let max = write.unclaimed();
         write.returned = write.edit(args.at(1), |root, edit, steps| {
             let mut returned = 0;
             for value in target.path.select(root, steps)?.values() {
@@ -170,7 +170,7 @@ fn change_each<'a, 'new>(
                 let outcome =
                     if is_of_kind { change(value, edit, steps)? } else { Outcome::Skipped };
                 returned += outcome.bytes();
-                if returned > most {
+                if returned > max {
                     // The claim fails, so nothing is stored.
                     break;
                 }

@@ -28,7 +28,7 @@ const ITEMS_OF_WRITE: usize = 16;
 const STEPS_OF_PARSED_BYTE: usize = 2;
 
 /// The size of a document. A backup restores it by one command, which has at most 64 MB.
-pub(super) const DOCUMENT_MOST: usize = 63 << 20;
+pub(super) const MAX_DOCUMENT: usize = 63 << 20;
 const TOO_LONG: &str = "ERR the document would have more than 63 MB";
 
 impl Spec {
@@ -197,7 +197,7 @@ impl<'a, 'k> Write<'a, 'k> {
 
     /// The growth with one more change of size. Fails before a text is built that cannot be stored.
     fn growth_with(&self, old: usize, new: usize) -> Result<usize, Stop<'static>> {
-        if new > DOCUMENT_MOST.max(old) {
+        if new > MAX_DOCUMENT.max(old) {
             return Err(TOO_LONG.into());
         }
         let grown = self.grown + new.saturating_sub(old);
@@ -251,7 +251,7 @@ impl Keys<'_> {
         }
         let hashing = match self.spec.edition {
             Edition::Earlier => Hashing::Whole,
-            Edition::Current => Hashing::Pieces,
+            Edition::Current => Hashing::Chunks,
         };
         self.store.set_document(key, (text, hashing), deadline, version);
     }

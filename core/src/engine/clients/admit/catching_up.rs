@@ -11,7 +11,7 @@ use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict, wait_if};
 use crate::engine::clients::everywhere::{self, Everywhere};
 use crate::engine::clients::parked::across::participants;
 use crate::engine::clients::route::router::{Router, homes_of};
-use crate::engine::clients::users::Users;
+use crate::engine::users::Users;
 use crate::ids::{NodeId, PartitionId};
 use crate::time::{Instant, Span};
 
@@ -33,7 +33,7 @@ pub(in crate::engine) struct CatchingUp {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Doubt {
-    /// A majority is in reach, so its answers take a round trip.
+    /// A majority is in reach, so its replies take a round trip.
     Asked,
     /// No majority is. A command would wait in a queue, and run when the nodes return.
     OutOfReach,
@@ -54,7 +54,7 @@ impl CatchingUp {
     fn hold(&self, command: &Offered<'_>, users: &Users, context: &mut Context<'_>) -> Verdict {
         let Offered { client, spec, args, keyspace, .. } = *command;
         let now = context.now.mono;
-        let patience = context.config.timing.patience;
+        let timeout = context.config.timing.request_timeout;
         let partitioning = context.partitioning;
         let client = context.sessions.client_mut(client).expect("it has just asked");
         let is_login = matches!(spec.name, "auth" | "hello");
@@ -84,9 +84,9 @@ impl CatchingUp {
         };
         let waited = now.since(*since);
         if !needs_majority {
-            return wait_if(waited < patience);
+            return wait_if(waited < timeout);
         }
-        wait_if(waited.0 % (patience.0 + REFUSES_FOR.0) < patience.0)?;
+        wait_if(waited.0 % (timeout.0 + REFUSES_FOR.0) < timeout.0)?;
         Err(Stop::Refuse(Bar::Behind))
     }
 

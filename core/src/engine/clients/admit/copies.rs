@@ -57,10 +57,10 @@ pub(in crate::engine::clients) struct Copies {
 
 /// A node that lacks this memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) struct TooLarge {
+pub(in crate::engine) struct TooLarge {
     node: NodeId,
     /// The size of the largest such command that would fit.
-    most: usize,
+    max: usize,
 }
 
 impl Copies {
@@ -74,8 +74,8 @@ impl Copies {
         let on_way = if is_alone { self.way.copies_without_links() } else { self.way.copies() };
         let count = on_way + if self.has_script { SCRIPT_COPIES } else { 0 };
         nodes.find_map(|node| {
-            let most = free_memory(node, context)? / count;
-            (self.bytes > most).then_some(TooLarge { node, most })
+            let max = free_memory(node, context)? / count;
+            (self.bytes > max).then_some(TooLarge { node, max })
         })
     }
 }
@@ -87,19 +87,19 @@ impl TooLarge {
             "OOM node {} has memory for such a command only up to {} KB: send less at once, delete \
              keys, or add memory",
             self.node.0,
-            self.most >> 10
+            self.max >> 10
         ));
     }
 }
 
 /// What a node has for the copies of a command, by its last report.
 fn free_memory(node: NodeId, context: &Context<'_>) -> Option<usize> {
-    let room = context.peers.rooms.of(node)?;
-    let mut process = context.books.budget().process()?;
+    let headroom = context.peers.headrooms.of(node)?;
+    let mut process = context.accounts.budget().process()?;
     if node != context.config.node {
         // No report names the memory of a process. A higher `maxmemory` suggests a larger one.
-        let keys = usize::try_from(room.memory).unwrap_or(usize::MAX);
+        let keys = usize::try_from(headroom.memory).unwrap_or(usize::MAX);
         process = process.max(Budget::process_for_keys(keys));
     }
-    Some(Budget::of_process(process as u64).beside_keys(room.used.memory as usize))
+    Some(Budget::of_process(process as u64).beside_keys(headroom.used.memory as usize))
 }

@@ -16,7 +16,7 @@ use crate::time::{Instant, Span};
 /// How long commands are refused after a wait in vain. Later ones wait again.
 const REFUSES_FOR: Span = Span::millis(1_000);
 /// The most founders that an error names.
-const MOST_NAMED: usize = 3;
+const MAX_NAMED: usize = 3;
 
 const REMOVE: CommandId = CommandId::named("ring|remove");
 
@@ -48,7 +48,8 @@ impl Founding {
         }
         let now = context.now.mono;
         self.until.take_if(|until| until.plus(REFUSES_FOR) <= now);
-        let waits = now < *self.until.get_or_insert(now.plus(context.config.timing.patience));
+        let waits =
+            now < *self.until.get_or_insert(now.plus(context.config.timing.request_timeout));
         Err(if waits { Stop::Wait } else { Stop::Refuse(Bar::Unfounded(Missing::of(context))) })
     }
 }
@@ -60,9 +61,9 @@ pub(in crate::engine::clients) fn awaits_founding(context: &Context<'_>) -> bool
 
 /// The members that an engine waits for while its ring is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) struct Missing {
+pub(in crate::engine) struct Missing {
     /// The lowest numbers. Each verdict has room for them, so they are short.
-    first: [u16; MOST_NAMED],
+    first: [u16; MAX_NAMED],
     count: u16,
     awaited: Awaited,
 }
@@ -93,7 +94,7 @@ impl Missing {
             Awaited::Founding | Awaited::Rise => !context.peers.alive(*node),
             Awaited::Stop => is_too_old(*node),
         };
-        let mut missing = Self { first: [0; MOST_NAMED], count: 0, awaited };
+        let mut missing = Self { first: [0; MAX_NAMED], count: 0, awaited };
         let others = context.ring.nodes().filter(|it| *it != context.config.node);
         for node in others.filter(is_awaited) {
             if let Some(place) = missing.first.get_mut(usize::from(missing.count)) {
@@ -119,13 +120,13 @@ impl Missing {
 impl fmt::Display for Missing {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = usize::from(self.count);
-        let Some((first, further)) = self.first[..count.min(MOST_NAMED)].split_first() else {
+        let Some((first, further)) = self.first[..count.min(MAX_NAMED)].split_first() else {
             return Ok(());
         };
         write!(out, ": it waits for {} {first}", if count == 1 { "node" } else { "nodes" })?;
         for node in further {
             write!(out, ", {node}")?;
         }
-        if count > MOST_NAMED { write!(out, " and {} more", count - MOST_NAMED) } else { Ok(()) }
+        if count > MAX_NAMED { write!(out, " and {} more", count - MAX_NAMED) } else { Ok(()) }
     }
 }

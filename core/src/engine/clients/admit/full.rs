@@ -12,14 +12,14 @@ use crate::context::{Context, Shortage, writes};
 use crate::engine::clients::admit::{Bar, Offered, Stop, Verdict};
 use crate::engine::clients::memory::refuses_read;
 use crate::engine::partitions::Partitions;
+use crate::headroom::{Lack, Occupancy, Resource};
 use crate::ids::{ClientId, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
-use crate::room::{Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
 
 /// A node that has run out of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) struct FullNode {
+pub(in crate::engine) struct FullNode {
     node: NodeId,
     resource: Resource,
     /// Whether it is the only member of its cluster.
@@ -47,12 +47,12 @@ impl FullNode {
 
 /// Judges the commands of one engine's clients that may not fit.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct RoomCheck {
+pub(in crate::engine) struct HeadroomCheck {
     /// The clients that may have deleted something, and until when reports may not show that.
     deleters: BTreeMap<ClientId, Instant>,
 }
 
-impl RoomCheck {
+impl HeadroomCheck {
     /// A write that may not fit waits if there may be room soon, and is refused otherwise.
     #[inline(always)]
     pub(super) fn check(
@@ -61,7 +61,7 @@ impl RoomCheck {
         partitions: &Partitions,
         context: &Context<'_>,
     ) -> Verdict {
-        let surely_fits = context.peers.rooms.surely_fits(args.extent())
+        let surely_fits = context.peers.headrooms.surely_fits(args.extent())
             && !context.shortages.has(Shortage::Memory);
         if surely_fits && spec.growth != Growth::Amplified {
             return Ok(());
@@ -96,20 +96,21 @@ impl RoomCheck {
         let has_deleted = self.deleters.get(&client).is_some_and(|until| now < *until);
         let transaction = state.connection.transaction.as_ref().filter(|it| it.open);
         let bytes = (args.bytes_len() + transaction.map_or(0, |it| it.bytes())) as u64;
-        let rooms = &context.peers.rooms;
+        let headrooms = &context.peers.headrooms;
         // Reports show no result before it is applied, so those of a pipeline could add up.
         let open = state.pending() as u64 * largest_result(spec, args, context);
         let mut verdict = Ok(());
         for node in holders {
-            let too_large = rooms.of(node).and_then(|room| room.lacks_for(bytes)).map(Lack::Full);
-            match rooms.lack(node, now, timing.patience).or(too_large) {
+            let too_large =
+                headrooms.of(node).and_then(|headroom| headroom.lacks_for(bytes)).map(Lack::Full);
+            match headrooms.lack(node, now, timing.request_timeout).or(too_large) {
                 Some(Lack::Full(resource)) if !has_deleted => {
                     let is_alone = context.ring.members().len() == 1;
                     return Err(Stop::Refuse(Bar::Full(FullNode { node, resource, is_alone })));
                 }
                 Some(Lack::Full(_) | Lack::ForNow(_)) => verdict = Err(Stop::Wait),
                 None if open > 0
-                    && rooms.of(node).is_some_and(|it| it.lacks_for(open).is_some()) =>
+                    && headrooms.of(node).is_some_and(|it| it.lacks_for(open).is_some()) =>
                 {
                     verdict = Err(Stop::Wait);
                 }
@@ -126,10 +127,10 @@ impl RoomCheck {
 
 /// The bytes that a command is assumed to store beyond those of its arguments.
 fn largest_result(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> u64 {
-    let most = context.config.limits.command_bytes as u64;
+    let max = context.config.limits.command_bytes as u64;
     match spec.name {
-        "setrange" => command::parse_integer(args.at(2)).map_or(0, i64::unsigned_abs).min(most),
-        _ if spec.growth == Growth::Amplified => most,
+        "setrange" => command::parse_integer(args.at(2)).map_or(0, i64::unsigned_abs).min(max),
+        _ if spec.growth == Growth::Amplified => max,
         _ => 0,
     }
 }
@@ -144,7 +145,7 @@ fn holders(
     context: &Context<'_>,
 ) -> BTreeSet<NodeId> {
     let ring = context.ring;
-    let rooms = &context.peers.rooms;
+    let headrooms = &context.peers.headrooms;
     let mut nodes = BTreeSet::new();
     // EXEC has the ack level of its connection's keyspace, whichever its commands use.
     let for_all = context.waits_for_all(connection, connection.keyspace);
@@ -154,7 +155,7 @@ fn holders(
             return;
         };
         let is_reached = |node: &NodeId| {
-            ceiling == Ceiling::Full || rooms.of(*node).is_some_and(Occupancy::is_overfull)
+            ceiling == Ceiling::Full || headrooms.of(*node).is_some_and(Occupancy::is_overfull)
         };
         if matches!(spec.scope, Scope::EveryWrite(_)) {
             let all = ring.partitioning().each_partition().flat_map(holders_of);

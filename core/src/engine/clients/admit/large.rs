@@ -44,13 +44,13 @@ fn take_permit(command: &Offered<'_>, context: &mut Context<'_>) -> Verdict {
     }
     let next = Purpose::NextCommand(command.client);
     let running = Purpose::Command(command.client, client.next_number());
-    let mut permits = core::mem::take(&mut context.peers.rooms.permits);
+    let mut permits = core::mem::take(&mut context.peers.headrooms.permits);
     let steps = || steps_of(command, &client.connection, context);
     let is_granted = permits.want(next, bytes, steps, context.now.mono);
     if is_granted {
         permits.begin(next, running, bytes);
     }
-    context.peers.rooms.permits = permits;
+    context.peers.headrooms.permits = permits;
     if is_granted { Ok(()) } else { Err(Stop::Wait) }
 }
 

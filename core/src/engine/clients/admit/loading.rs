@@ -33,7 +33,7 @@ pub(in crate::engine) struct IndexLoads {
 }
 
 impl IndexLoads {
-    /// A write waits, and is refused once the load has lasted for the patience.
+    /// A write waits, and is refused once the load has lasted for the request timeout.
     #[inline(always)]
     pub(super) fn check(
         &mut self,
@@ -94,7 +94,7 @@ impl IndexLoads {
                 return false;
             }
             leads |= replica.base.raft().leads();
-            waits |= has_nobody_to_answer(replica, context);
+            waits |= has_nobody_to_reply_to(replica, context);
             replica.hand_over_load(context)
         });
         let pause = if may_load || waits { Span(0) } else { context.config.timing.heartbeat_every };
@@ -150,12 +150,12 @@ fn judge(
     if !changes_data((spec, args), connection, partitions, context) {
         return Ok(());
     }
-    let waits = now.since(*since) < context.config.timing.patience;
+    let waits = now.since(*since) < context.config.timing.request_timeout;
     Err(if waits { Stop::Wait } else { Stop::Refuse(Bar::IndexLoad) })
 }
 
 /// Whether the partition of a replica that loads has no other leader, or one that may load too.
-fn has_nobody_to_answer(replica: &Replica, context: &Context<'_>) -> bool {
+fn has_nobody_to_reply_to(replica: &Replica, context: &Context<'_>) -> bool {
     let raft = replica.base.raft();
     let me = context.config.node;
     match raft.leader() {

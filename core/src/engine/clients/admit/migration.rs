@@ -62,7 +62,7 @@ impl OtherWriters {
         let epoch = context.ring.epoch();
         self.wait.take_if(|(seen, until)| *seen != epoch || until.plus(REPORT_EVERY) <= now);
         let (_, until) =
-            *self.wait.get_or_insert((epoch, now.plus(context.config.timing.patience)));
+            *self.wait.get_or_insert((epoch, now.plus(context.config.timing.request_timeout)));
         self.is_due = now >= self.report_at;
         Err(if now < until { Stop::Wait } else { Stop::Refuse(Bar::Unrecorded) })
     }
@@ -89,7 +89,7 @@ impl OtherWriters {
 }
 
 /// Whether a command that has waited for an element may no longer take one.
-pub(in crate::engine::clients) fn bars_waiter(spec: &Spec, context: &Context<'_>) -> bool {
+pub(in crate::engine) fn bars_waiter(spec: &Spec, context: &Context<'_>) -> bool {
     context.ring.migration() == Migration::ReadOnly && spec.has(WRITE)
 }
 

@@ -10,7 +10,7 @@ pub(super) mod founding;
 mod full;
 mod large;
 mod loading;
-pub(super) mod migration;
+pub(in crate::engine) mod migration;
 mod order;
 pub(super) mod raising;
 pub(super) mod read_window;
@@ -24,12 +24,12 @@ use crate::command::spec::flag;
 use crate::command::{Counting, Scope, Spec};
 use crate::context::Context;
 use crate::engine::clients::multi;
-use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router;
 use crate::engine::clients::tracking::Tracking;
-use crate::engine::clients::users::Users;
 use crate::engine::clients::{kind_of, scripts};
 use crate::engine::partitions::Partitions;
+use crate::engine::reshard::Resharding;
+use crate::engine::users::Users;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::resp::Args;
 use crate::ring::Ack;
@@ -37,21 +37,22 @@ use crate::session::{COMMAND_BYTES, Client, Kind};
 
 use catching_up::CatchingUp;
 use founding::Founding;
-use full::RoomCheck;
+use full::HeadroomCheck;
 use loading::IndexLoads;
 use migration::OtherWriters;
 pub(super) use order::Way;
 use raising::Raising;
-pub(super) use refusal::{Bar, refuse, refuse_unresolved};
+pub(in crate::engine) use refusal::Bar;
+pub(super) use refusal::{refuse, refuse_unresolved};
 use removal::Removals;
 use returning::Returning;
 
 /// What every check returns. `Ok`: it has nothing against the command.
-pub(super) type Verdict = Result<(), Stop>;
+pub(in crate::engine) type Verdict = Result<(), Stop>;
 
 /// Why a command does not run now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(in crate::engine) enum Stop {
     /// The driver offers it again later.
     Wait,
     /// It gets an error.
@@ -61,7 +62,7 @@ pub(super) enum Stop {
 /// The verdict of a check that never refuses. Without the hint, the compiler expects each check to
 /// stop half of the commands, and takes the code behind all checks for rare.
 #[inline(always)]
-pub(super) fn wait_if(has_to: bool) -> Verdict {
+pub(in crate::engine) fn wait_if(has_to: bool) -> Verdict {
     if has_to {
         cold_path();
         return Err(Stop::Wait);
@@ -71,14 +72,14 @@ pub(super) fn wait_if(has_to: bool) -> Verdict {
 
 /// A command that a client offers, with all that follows from its row and its connection.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Offered<'a> {
-    pub(super) client: ClientId,
-    pub(super) spec: &'static Spec,
-    pub(super) args: &'a Args<'a>,
+pub(in crate::engine) struct Offered<'a> {
+    pub(in crate::engine) client: ClientId,
+    pub(in crate::engine) spec: &'static Spec,
+    pub(in crate::engine) args: &'a Args<'a>,
     pub(super) counting: Counting,
     pub(super) keyspace: Keyspace,
     /// Its level, if its keyspace is eventual.
-    pub(super) eventual: Option<Ack>,
+    pub(in crate::engine) eventual: Option<Ack>,
     /// The partition of its only key.
     pub(super) home: Option<PartitionId>,
     /// The partition of the transaction of its client.
@@ -137,7 +138,7 @@ impl<'a> Offered<'a> {
     pub(super) fn count(&self, context: &mut Context<'_>) -> bool {
         if self.counting == Counting::Uncounted {
             // The memory of the other commands is booked by their total.
-            context.sessions.room.take(COMMAND_BYTES);
+            context.sessions.headroom.take(COMMAND_BYTES);
             return false;
         }
         context.counts.commands += 1;
@@ -161,7 +162,7 @@ pub(in crate::engine) struct Checks {
     pub(in crate::engine) index_loads: IndexLoads,
     pub(super) other_writers: OtherWriters,
     pub(in crate::engine) raising: Raising,
-    room: RoomCheck,
+    headroom: HeadroomCheck,
     removals: Removals,
 }
 
@@ -193,7 +194,7 @@ impl Checks {
         self.index_loads.check(command, partitions, context)?;
         self.other_writers.check(command, partitions, context)?;
         self.raising.check(command, context)?;
-        self.room.check(command, partitions, context)?;
+        self.headroom.check(command, partitions, context)?;
         if command.queues {
             // Its EXEC passes the others.
             order::check(command, context)?;
@@ -208,7 +209,7 @@ impl Checks {
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
-        self.room.client_gone(client);
+        self.headroom.client_gone(client);
     }
 }
 

@@ -19,8 +19,8 @@ use crate::ring::Ack;
 use crate::session::{Client, Path};
 
 /// The most commands that are gathered, and their most bytes.
-const MOST_COMMANDS: Size = Size::new(1_024, 5);
-const MOST_BYTES: Size = Size::new(512 << 10, 4 << 10);
+const MAX_COMMANDS: Size = Size::new(1_024, 5);
+const MAX_BYTES: Size = Size::new(512 << 10, 4 << 10);
 /// The commands without keys that neither park nor change the user.
 const HARMLESS: [&str; 6] = ["discard", "echo", "multi", "ping", "select", "unwatch"];
 
@@ -54,8 +54,8 @@ impl Way {
         let ack = connection.ack.unwrap_or(context.ring.settings().ack[usize::from(keyspace.0)]);
         let is_relaxed = connection.read_only || ack == Ack::Local;
         let may_gather =
-            !is_relaxed && may_share(spec, args) && args.encoded_len() <= most_bytes(context);
-        // Independent requests share the connections of doors.
+            !is_relaxed && may_share(spec, args) && args.encoded_len() <= max_bytes(context);
+        // Independent requests share the connections of listeners.
         let is_shared = connection.within || connection.is_of_node;
         let is_split = matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
         let crosses = path.is_none() && (!is_split || context.ring.has_atomic_multi_key());
@@ -102,14 +102,14 @@ fn may_pass_script(command: &Offered<'_>, context: &Context<'_>) -> bool {
 
 #[inline(never)]
 fn has_to_wait(command: &Offered<'_>, way: Way, context: &mut Context<'_>) -> bool {
-    let most_commands = MOST_COMMANDS.within(&context.config.limits);
-    let most_bytes = most_bytes(context);
+    let max_commands = MAX_COMMANDS.within(&context.config.limits);
+    let max_bytes = max_bytes(context);
     let client = context.sessions.client_mut(command.client).expect("it has just asked");
     let is_idle = client.pending() == 0;
     let order = &mut client.order;
     if !order.unsent.is_empty() {
-        let fits = order.unsent.len() < most_commands
-            && order.bytes() + command.args.encoded_len() <= most_bytes;
+        let fits = order.unsent.len() < max_commands
+            && order.bytes() + command.args.encoded_len() <= max_bytes;
         // A login takes effect when it is queued, and a script leaves its text then.
         let acts = matches!(command.spec.name, "auth" | "hello") || command.spec.runs_script();
         let is_harmless = command.queues && !acts || HARMLESS.contains(&command.spec.name);
@@ -161,6 +161,6 @@ fn may_be_handed_back(spec: &Spec, client: &Client) -> bool {
     spec.runs_script() || transaction.is_some_and(|it| it.has_script)
 }
 
-fn most_bytes(context: &Context<'_>) -> usize {
-    MOST_BYTES.within(&context.config.limits).min(context.large_item())
+fn max_bytes(context: &Context<'_>) -> usize {
+    MAX_BYTES.within(&context.config.limits).min(context.large_item())
 }

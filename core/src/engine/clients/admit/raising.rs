@@ -34,7 +34,7 @@ const NOT_UPGRADED: &str = "ERR this command needs `driftless ring upgrade` firs
 
 /// Why the cluster does not rise to the level of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) enum Obstacle {
+pub(in crate::engine) enum Obstacle {
     /// An operator has to ask for it.
     NotUpgraded,
     /// The ring has not risen in time.
@@ -106,7 +106,7 @@ impl Raising {
             return Ok(());
         }
         let waited = self.since.map(|since| context.now.mono.since(since));
-        let is_stuck = waited >= Some(context.config.timing.patience);
+        let is_stuck = waited >= Some(context.config.timing.request_timeout);
         // The founding brings its level in a moment.
         let bar = match obstacle(context).filter(|_| is_founded(context.ring)) {
             Some(obstacle) => Bar::Level(obstacle),

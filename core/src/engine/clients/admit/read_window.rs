@@ -26,15 +26,15 @@ pub(in crate::engine::clients) fn admits(
 ) -> bool {
     let is_short = context.shortages.has(Shortage::Replies);
     let window = if is_short { 1 } else { context.config.limits.client_reads };
-    let room = &context.sessions.room;
+    let headroom = &context.sessions.headroom;
     client.reads < window
         || (client.reads / WIDENING < window
             && context.paces_replies()
-            && client.reads < room.left() / room.small()
+            && client.reads < headroom.left() / headroom.small()
             // The replica here does not show what open writes will store.
             && client.awaits_only_reads()
             && forecast(command, partitions, context)
-                .is_some_and(|bytes| bytes <= room.small() / WIDENING))
+                .is_some_and(|bytes| bytes <= headroom.small() / WIDENING))
 }
 
 /// The most bytes of the reply to a read, if a replica here is close enough to its leader to tell.

@@ -16,11 +16,11 @@ use crate::engine::clients::admit::full::FullNode;
 use crate::engine::clients::admit::raising::Obstacle;
 use crate::ids::ClientId;
 use crate::resp::{Args, Reply};
-use crate::session::{Kind, NO_ROOM};
+use crate::session::{Kind, NO_HEADROOM};
 
 /// Why a command is not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) enum Bar {
+pub(in crate::engine) enum Bar {
     /// Its client has to log in first.
     NoLogin,
     /// The same, with the HTTP port, whose probes tell why a login may fail.
@@ -58,7 +58,7 @@ pub(in crate::engine::clients) enum Bar {
 impl Offered<'_> {
     /// Whether it may have an effect beyond its own connection.
     #[cold]
-    pub(in crate::engine::clients) fn may_change_data(&self) -> bool {
+    pub(in crate::engine) fn may_change_data(&self) -> bool {
         !self.only_replies() && (self.spec.scope != Scope::Connection || self.spec.has(ADMIN))
     }
 }
@@ -67,7 +67,7 @@ impl Bar {
     /// `driftless status` and `health` learn the HTTP port from INFO, which needs a login. So the
     /// error names that port until a leader has confirmed the users.
     #[cold]
-    pub(in crate::engine::clients) fn for_probe(
+    pub(in crate::engine) fn for_probe(
         self,
         command: &Offered<'_>,
         knows_users: bool,
@@ -82,7 +82,7 @@ impl Bar {
     }
 
     /// Replies with the error.
-    pub(in crate::engine::clients) fn put(self, spec: &Spec, user: &[u8], reply: &mut Reply<'_>) {
+    pub(in crate::engine) fn put(self, spec: &Spec, user: &[u8], reply: &mut Reply<'_>) {
         match self {
             Self::NoLogin => reply.error("NOAUTH Authentication required."),
             Self::NoLoginYet(port) => reply.error_format(format_args!(
@@ -108,7 +108,7 @@ impl Bar {
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
             Self::TooLarge(node) => node.put(reply),
-            Self::NoMemory => reply.error(NO_ROOM),
+            Self::NoMemory => reply.error(NO_HEADROOM),
             Self::Level(obstacle) => obstacle.put(reply),
             Self::Subscribed => reply.error_format(format_args!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
@@ -137,9 +137,9 @@ pub(in crate::engine::clients) fn refuse(
         &mut context.sessions.client_mut(client).expect("it has just asked").connection;
     // Libraries send this command unasked, and expect an error from servers that lack it.
     let seems_unknown = matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications";
-    let answers = connection.begin_refused(spec, context.now);
+    let replies = connection.begin_refused(spec, context.now);
     let proto = connection.proto;
-    // Doors check a login in this way, for which a user needs no right.
+    // Listeners check a login in this way, for which a user needs no right.
     let checks_login = counting == Counting::Uncounted && spec.name == "echo";
     if let (Bar::Denied(denied), false) = (bar, seems_unknown || checks_login) {
         refusals.note_command(spec, args, denied, connection, context.now);
@@ -148,7 +148,7 @@ pub(in crate::engine::clients) fn refuse(
     let aborted = connection.transaction.take_if(|own| own.open && spec.scope == Scope::Exec);
     connection.end_caching();
     let user = connection.user().to_vec();
-    let ticket = context.sessions.begin(client, !answers, kind, None);
+    let ticket = context.sessions.begin(client, !replies, kind, None);
     context.sessions.set_counting(ticket, counting);
     if command.count(context) {
         context.sessions.tally.reject(spec.id);
@@ -176,10 +176,10 @@ pub(in crate::engine::clients) fn refuse_unresolved(
     context: &mut Context<'_>,
 ) {
     let state = context.sessions.client_mut(client).expect("it was just looked at");
-    let answers = state.connection.begin_unknown(context.now);
+    let replies = state.connection.begin_unknown(context.now);
     state.connection.fail_transaction();
     let proto = state.connection.proto;
-    let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
+    let ticket = context.sessions.begin(client, !replies, Kind::Other, None);
     if let Unresolved::Arity(spec) = unresolved {
         context.sessions.tally.reject(spec.id);
     }

@@ -39,7 +39,7 @@ impl Removals {
         context.need(node);
         let now = context.now.mono;
         let wait = Span(TIMEOUTS * context.config.timing.election_timeout.0);
-        // The clients of the other entries have their answer, or are gone.
+        // The clients of the other entries have their reply, or are gone.
         self.until.retain(|_, until| now.since(*until) < wait);
         let holds = now < *self.until.entry(node).or_insert(now.plus(wait));
         if !holds {

@@ -6,9 +6,9 @@
 use crate::context::Context;
 use crate::engine::clients::admit::migration::changes_data;
 use crate::engine::clients::admit::{Offered, Verdict, wait_if};
-use crate::engine::clients::users::Users;
 use crate::engine::partitions::Partitions;
-use crate::ids::{Epoch, Life};
+use crate::engine::users::Users;
+use crate::ids::{Boot, Epoch};
 use crate::time::Instant;
 
 /// Whether an engine may still follow a ring that others had replaced before its start.
@@ -65,12 +65,12 @@ impl Returning {
         let alive = context.peers.peers().iter().filter(|peer| peer.alive);
         let newest = alive.map(|peer| peer.epoch).max().unwrap_or(Epoch(0));
         let wanted = newest.min(*self.wanted.get_or_insert(newest));
-        context.ring.epoch() >= wanted || waited >= timing.patience
+        context.ring.epoch() >= wanted || waited >= timing.request_timeout
     }
 }
 
 /// Whether heartbeats have come from most members with which this node keeps in contact.
 fn has_heard_majority(Context { ring, peers, .. }: &Context<'_>) -> bool {
     let others = || ring.nodes().filter_map(|it| peers.peer(it)).filter(|it| it.contact.neighbour);
-    2 * others().filter(|peer| peer.life == Life(0)).count() <= others().count()
+    2 * others().filter(|peer| peer.boot == Boot(0)).count() <= others().count()
 }

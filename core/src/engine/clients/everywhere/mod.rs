@@ -1,14 +1,15 @@
 //! Makes a change of the users, the settings or the pause hold on all nodes, with no log or leader.
 //!
 //! After each change, an engine sends its whole state to the other engines of its node, and to the
-//! same engine of the nodes that it hears, until they answer. An answer has their state too. So the
+//! same engine of the nodes that it hears, until they answer. A reply has their state too. So the
 //! same exchange brings a change to all nodes, and all changes to a node that has been away.
 //!
 //! **Invariant: when the reply to a change leaves, each node has the change, or has been silent for
 //! so long that it knows of its absence.** Then it [catches up](super::admit::catching_up) first.
 //!
 //! **Invariant: an engine confirms a pause only once the writes that it has admitted before have
-//! their replies**, or after the patience. So no key changes behind the reply to CLIENT PAUSE.
+//! their replies**, or after the request timeout. So no key changes behind the reply to CLIENT
+//! PAUSE.
 //!
 //! * `values`: the settings and pauses, and how those of two engines merge.
 
@@ -24,9 +25,9 @@ use crate::config::Timing;
 use crate::context::Context;
 use crate::context::read_queue::Way;
 use crate::engine::clients::Clients;
-use crate::engine::clients::users::Users;
+use crate::engine::users::Users;
 use crate::eventual::is_founded;
-use crate::ids::{ClientId, EngineId, Life, NodeId};
+use crate::ids::{Boot, ClientId, EngineId, NodeId};
 use crate::message::{self, Exchange, Message, Ticket, Update, UserList};
 use crate::peers::Peer;
 use crate::ring::Level;
@@ -58,17 +59,17 @@ pub(in crate::engine) struct Everywhere {
 /// The exchange with one other engine.
 #[derive(Debug, Default)]
 struct Link {
-    life: Life,
+    boot: Boot,
     is_connected: bool,
     /// Whether the contact was lost, and is not back yet.
     is_broken: bool,
-    /// The numbers at which the contact last came back, that need an answer besides those of
+    /// The numbers at which the contact last came back, that need a reply besides those of
     /// changes, that were last sent, and that were last answered.
     resumed: u64,
     wanted: u64,
     asked: u64,
     confirmed: u64,
-    /// Its question that has no answer yet.
+    /// Its question that has no reply yet.
     owed: Option<Exchange>,
     /// Whether it has shown older users.
     lacks_users: bool,
@@ -85,7 +86,7 @@ struct HeldReply {
 }
 
 /// Whether nodes exchange their changes. Release 0.7.0 does not.
-pub(in crate::engine::clients) fn is_enabled(context: &Context<'_>) -> bool {
+pub(in crate::engine) fn is_enabled(context: &Context<'_>) -> bool {
     context.ring.level() >= Level::RELEASE_0_8
 }
 
@@ -137,7 +138,7 @@ impl Everywhere {
             .is_some_and(|it| it.is_connected && it.confirmed >= it.resumed)
     }
 
-    /// At each heartbeat: a question without an answer may be lost.
+    /// At each heartbeat: a question without a reply may be lost.
     pub(in crate::engine::clients) fn tick(&mut self) {
         for (_, link) in self.links.iter_mut().filter(|(way, _)| matches!(way, Way::Node(_))) {
             link.asked = 0;
@@ -183,8 +184,8 @@ impl Everywhere {
             return Ok(());
         }
         link.owed = Some(update.asks).filter(|it| it.serial > 0).max(link.owed);
-        if update.answers.life == context.life || matches!(from, Way::Engine(_)) {
-            link.confirmed = link.confirmed.max(update.answers.serial.min(self.serial));
+        if update.replies.boot == context.boot || matches!(from, Way::Engine(_)) {
+            link.confirmed = link.confirmed.max(update.replies.serial.min(self.serial));
         }
         Ok(())
     }
@@ -192,10 +193,10 @@ impl Everywhere {
     /// Follows the contact with a node: a new run of it, a loss, or a return.
     fn review_contact(&mut self, peer: &Peer, has_state: bool) {
         let link = self.links.entry(Way::Node(peer.node)).or_default();
-        if link.life != peer.life {
+        if link.boot != peer.boot {
             self.serial += 1;
-            let is_first = link.life == Life(0);
-            link.life = peer.life;
+            let is_first = link.boot == Boot(0);
+            link.boot = peer.boot;
             link.wanted = self.serial;
             if is_first {
                 // This engine has just started, and cannot know whether the cluster has any state.
@@ -207,7 +208,7 @@ impl Everywhere {
             }
         }
         let was_connected = link.is_connected;
-        link.is_connected = peer.alive && peer.hears && peer.life != Life(0);
+        link.is_connected = peer.alive && peer.hears && peer.boot != Boot(0);
         link.is_broken |= was_connected && !link.is_connected;
         if link.is_connected && core::mem::take(&mut link.is_broken) {
             self.serial += 1;
@@ -217,12 +218,12 @@ impl Everywhere {
     }
 
     /// Asks an engine for a confirmation, and answers its question, as far as that is due.
-    fn send(&mut self, to: Way, may_answer: bool, users: &Users, context: &mut Context<'_>) {
+    fn send(&mut self, to: Way, may_reply: bool, users: &Users, context: &mut Context<'_>) {
         let link = self.links.entry(to).or_default();
         let wanted = link.wanted.max(self.changed.0);
         let is_open = link.confirmed < wanted;
-        let answers = link.owed.take_if(|_| may_answer);
-        if answers.is_none() && !(is_open && link.asked < wanted) {
+        let replies = link.owed.take_if(|_| may_reply);
+        if replies.is_none() && !(is_open && link.asked < wanted) {
             return;
         }
         link.asked = wanted;
@@ -232,10 +233,10 @@ impl Everywhere {
         let heard: Vec<u8> = heard.flat_map(|peer| peer.node.0.to_le_bytes()).collect();
         let length = rules.as_ref().map_or(0, Vec::len) + values.len() + heard.len();
         let (keeper, list) = users.version();
-        let asks = is_open.then_some(Exchange { life: context.life, serial: wanted });
+        let asks = is_open.then_some(Exchange { boot: context.boot, serial: wanted });
         let update = Message::Everywhere(Update {
             asks: asks.unwrap_or_default(),
-            answers: answers.unwrap_or_default(),
+            replies: replies.unwrap_or_default(),
             keeper,
             users: UserList { users: rules.as_deref(), ..list },
             values: &values,
@@ -257,18 +258,18 @@ impl Everywhere {
         if is_enabled(context) {
             let has_state =
                 !self.values.is_empty() || users.accounts.restricted() || !self.replies.is_empty();
-            // An answer speaks for the whole node.
+            // A reply speaks for the whole node.
             let (serial, changed_at) = self.changed;
             let waited = context.now.mono.since(changed_at);
             let is_shared =
                 siblings(context).all(|way| serial == 0 || self.has_confirmed(way, serial));
             let may_send = is_shared || waited >= silence(&context.config.timing);
-            let may_answer = is_quiet && (is_shared || waited >= wait_for_siblings(context));
+            let may_reply = is_quiet && (is_shared || waited >= wait_for_siblings(context));
             for at in 0..context.peers.peers().len() {
                 let peer = &context.peers.peers()[at];
                 self.review_contact(peer, has_state);
-                if may_send && context.begun && peer.alive && peer.life != Life(0) {
-                    self.send(Way::Node(peer.node), may_answer, users, context);
+                if may_send && context.begun && peer.alive && peer.boot != Boot(0) {
+                    self.send(Way::Node(peer.node), may_reply, users, context);
                 }
             }
         }
@@ -287,11 +288,11 @@ impl Everywhere {
     fn review_last_writes(&mut self, context: &Context<'_>) {
         let now = context.now.mono;
         let sessions = &*context.sessions;
-        let is_patient = now.since(self.changed.1) < context.config.timing.patience;
+        let is_patient = now.since(self.changed.1) < context.config.timing.request_timeout;
         self.last_writes.retain(|write| {
             let client = sessions.client(write.client).filter(|_| sessions.is_open(*write));
             let is_open = client.is_some_and(|it| {
-                !it.has_answered(write.sequence) && it.parked() != Some(Parked::Everywhere)
+                !it.has_replied(write.sequence) && it.parked() != Some(Parked::Everywhere)
             });
             is_open && is_patient && sessions.pause.lasts(now)
         });
@@ -303,8 +304,8 @@ impl Everywhere {
         let waited = context.now.mono.since(held.since);
         let is_recent = waited < silence(timing);
         let is_heard_elsewhere = |node: NodeId| {
-            let mut answered = self.links.values().filter(|link| link.confirmed >= held.serial);
-            answered.any(|link| link.heard.as_chunks().0.contains(&node.0.to_le_bytes()))
+            let mut replied = self.links.values().filter(|link| link.confirmed >= held.serial);
+            replied.any(|link| link.heard.as_chunks().0.contains(&node.0.to_le_bytes()))
         };
         let may_run = |peer: &Peer| {
             is_heard(peer, context)
@@ -312,7 +313,7 @@ impl Everywhere {
                 || is_heard_elsewhere(peer.node)
         };
         let awaits = |peer: &Peer| {
-            let is_in_reach = context.peers.connected(peer.node) && waited < timing.patience;
+            let is_in_reach = context.peers.connected(peer.node) && waited < timing.request_timeout;
             !self.has_confirmed(Way::Node(peer.node), held.serial)
                 && (is_in_reach || is_recent && may_run(peer))
         };
@@ -337,14 +338,14 @@ fn siblings(context: &Context<'_>) -> impl Iterator<Item = Way> + use<> {
 fn wait_for_siblings(context: &Context<'_>) -> Span {
     let timing = &context.config.timing;
     let is_paused = context.sessions.pause.lasts(context.now.mono);
-    if is_paused { timing.patience.max(silence(timing)) } else { silence(timing) }
+    if is_paused { timing.request_timeout.max(silence(timing)) } else { silence(timing) }
 }
 
 /// Whether a node may not know yet that it is absent. One that was never heard gets that long too.
 fn is_heard(peer: &Peer, context: &Context<'_>) -> bool {
     let has_crashed = context.peers.has_crashed(peer.node);
-    let most = if has_crashed { SILENCE } else { silence(&context.config.timing) };
-    context.now.mono.since(peer.heard.unwrap_or(peer.changed_at)) < most
+    let max = if has_crashed { SILENCE } else { silence(&context.config.timing) };
+    context.now.mono.since(peer.heard.unwrap_or(peer.changed_at)) < max
 }
 
 impl Clients {

@@ -35,14 +35,14 @@ impl Crowding {
         share: usize,
         context: &mut Context<'_>,
     ) {
-        let room = &context.sessions.room;
+        let headroom = &context.sessions.headroom;
         let now = context.now.mono;
         if bytes <= share / 2 {
             self.bar = None;
         } else if self.ask_at <= now {
             // Modest clients stay as long as the whole share has room for their copies.
-            let least = if bytes <= share { room.small() } else { 0 };
-            let bar = (self.bar.unwrap_or(share) / 4).max(least);
+            let min = if bytes <= share { headroom.small() } else { 0 };
+            let bar = (self.bar.unwrap_or(share) / 4).max(min);
             self.bar = Some(bar);
             self.ask_at = now.plus(ASK_EVERY);
             for peer in context.peers.peers().iter().filter(|peer| peer.alive) {

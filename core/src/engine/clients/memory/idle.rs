@@ -1,13 +1,13 @@
 //! Disconnects clients that were silent for too long, by Redis's setting `timeout`. A client that
 //! sends a command byte by byte stays silent until all of it has arrived. A client is not silent
-//! while it waits for an answer or for messages, or reads a long answer or a backup. A stall of
+//! while it waits for a reply or for messages, or reads a long reply or a backup. A stall of
 //! the engine does not count as silence, since the client may have been waiting for it.
 
 use core::hint::cold_path;
 
 use crate::command::connection::Settings;
 use crate::context::Context;
-use crate::engine::clients::backup::Backups;
+use crate::engine::backup::Backups;
 use crate::time::{Instant, Span};
 
 /// Time between two checks of all clients.
@@ -16,7 +16,7 @@ const CHECK_EVERY: Span = Span::millis(1_000);
 /// How long clients may be silent, and when they are checked next.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::engine) struct Idle {
-    most: Span,
+    max: Span,
     /// `None` if silence has no limit.
     check_at: Option<Instant>,
 }
@@ -24,9 +24,9 @@ pub(in crate::engine) struct Idle {
 impl Idle {
     /// Reads the settings.
     pub(in crate::engine::clients) fn new(settings: &Settings, now: Instant) -> Self {
-        let most = Span::millis(settings.clients().timeout_s.saturating_mul(1_000));
-        let check_at = (most > Span(0)).then(|| now.plus(CHECK_EVERY));
-        Self { most, check_at }
+        let max = Span::millis(settings.clients().timeout_s.saturating_mul(1_000));
+        let check_at = (max > Span(0)).then(|| now.plus(CHECK_EVERY));
+        Self { max, check_at }
     }
 
     /// When the next check is due.
@@ -53,7 +53,7 @@ impl Idle {
             }
             let silent_since = connection.last_used.max(client.active_until);
             client.active_until = silent_since.plus(now.since(due)).min(now);
-            if client.active_until.plus(self.most) <= now {
+            if client.active_until.plus(self.max) <= now {
                 client.kill(&mut context.out.closes);
             }
         }

@@ -5,7 +5,7 @@
 //! tight, only modest clients are served, large reads wait, and other nodes hold their large
 //! replies back. If that brings no relief, the clients that hold most are closed.
 //!
-//! * `suspects`: the clients behind memory that the books miss.
+//! * `suspects`: the clients behind memory that the accounts miss.
 //! * `crowding`: what the clients of other nodes make a leader keep.
 //! * `shedding`: when to look for the old values that waiting reads hold.
 //! * `report`: the memory of the whole node, for INFO.
@@ -30,19 +30,20 @@ use crate::engine::clients::memory::shedding::Shedding;
 use crate::engine::clients::memory::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
 use crate::engine::partitions::Partitions;
+use crate::headroom::Lack;
 use crate::ids::ClientId;
 use crate::message::{self, Message};
 use crate::replica::Replica;
 use crate::resp::Args;
-use crate::room::Lack;
 use crate::session::{COMMAND_BYTES, ClientShare, Holding, Kind, NAME_BYTES};
 use crate::time::{Instant, Span};
 
 /// The holders that draw on the share.
 const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
 /// How long commands wait for clients that make no room.
-const PATIENCE: Span = Span::millis(1_000);
-/// No client can read while its engine stalls. So a turn uses at most this much of the patience.
+const TIMEOUT: Span = Span::millis(1_000);
+/// No client can read while its engine stalls. So a turn uses at most this much of the request
+/// timeout.
 const LONGEST_TURN: Span = Span::millis(100);
 /// The time between two counts while there is much room.
 const COUNT_EVERY: Span = Span::millis(500);
@@ -63,7 +64,7 @@ pub(in crate::engine) struct Memory {
     counted_at: Instant,
     /// The next count is due at this time, or at this use.
     due: (Instant, usize),
-    /// The commands that the room has counted.
+    /// The commands that the headroom has counted.
     commands: u64,
     /// Whether a command was refused in this turn.
     has_refused: bool,
@@ -87,7 +88,7 @@ struct Waiting {
     /// The time that clients have had to make room, counted up to `seen_at`.
     lasted: Span,
     seen_at: Instant,
-    most_unread: usize,
+    max_unread: usize,
 }
 
 impl Clients {
@@ -100,12 +101,13 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> bool {
-        context.sessions.room.is_tight() && self.waits_for_room(client, args, partitions, context)
+        context.sessions.headroom.is_tight()
+            && self.waits_for_headroom(client, args, partitions, context)
     }
 
-    /// The same, now that the room seems tight.
+    /// The same, now that the headroom seems tight.
     #[cold]
-    fn waits_for_room(
+    fn waits_for_headroom(
         &mut self,
         client: ClientId,
         args: &Args<'_>,
@@ -115,7 +117,8 @@ impl Clients {
         if self.memory.counted_at < context.now.mono {
             self.count_memory(partitions, context);
         }
-        let waits = context.sessions.room.is_tight() && !self.memory.spares(client, args, context);
+        let waits =
+            context.sessions.headroom.is_tight() && !self.memory.spares(client, args, context);
         self.memory.has_refused |= waits;
         waits
     }
@@ -128,18 +131,18 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let memory = &mut self.memory;
-        let room = &mut context.sessions.room;
+        let headroom = &mut context.sessions.headroom;
         let now = context.now.mono;
         let before = core::mem::replace(&mut memory.commands, context.counts.commands);
-        room.take(memory.commands.saturating_sub(before) as usize * COMMAND_BYTES);
-        let is_due = now >= memory.due.0 || room.used() >= memory.due.1;
+        headroom.take(memory.commands.saturating_sub(before) as usize * COMMAND_BYTES);
+        let is_due = now >= memory.due.0 || headroom.used() >= memory.due.1;
         if is_due
-            || room.is_tight()
+            || headroom.is_tight()
             || memory.wake.is_some()
             || memory.owes_receipt
             || context.read_queue.has_waiting()
             || context.read_queue.has_scripts()
-            || context.read_queue.is_sibling_behind(room.portion(), now)
+            || context.read_queue.is_sibling_behind(headroom.portion(), now)
         {
             self.relieve(is_due, partitions, context);
         }
@@ -153,7 +156,7 @@ impl Clients {
         context.read_queue.end_scripts(runs);
         let shedding = &mut self.memory.shedding;
         if context.read_queue.has_waiting()
-            && shedding.is_due(now, log_bytes, context.sessions.room.portion())
+            && shedding.is_due(now, log_bytes, context.sessions.headroom.portion())
         {
             let compared = shed_outdated(|id| partitions.get(id)?.store(), context);
             shedding.note_search(now, log_bytes, compared);
@@ -194,7 +197,7 @@ impl Clients {
         }
         held.output += context.sessions.channels.shared.bytes();
         let audience = context.sessions.channels.audience.memory();
-        let mut kept = context.sessions.room.portion();
+        let mut kept = context.sessions.headroom.portion();
         let mut for_others = audience.remote;
         partitions.each(context, |partition, _| {
             held.add(partition.count_for_clients(&mut kept));
@@ -210,10 +213,10 @@ impl Clients {
         let counts = [held.commands, held.replies, held.sessions + copies, held.output];
         let mut share = 0_usize;
         for (holder, bytes) in HOLDERS.into_iter().zip(counts) {
-            context.books.set(holder, bytes);
-            share = share.saturating_add(context.books.budget().share(holder));
+            context.accounts.set(holder, bytes);
+            share = share.saturating_add(context.accounts.budget().share(holder));
         }
-        if context.books.budget().process().is_some() {
+        if context.accounts.budget().process().is_some() {
             // Neither waiting nor closing greedy clients frees it, so it leaves half of the share.
             share -= fixed.min(share / 2);
         }
@@ -224,24 +227,25 @@ impl Clients {
             share = setting.saturating_add(2 * spared).min(share.max(setting));
         }
         self.memory.crowding.review(for_others, share, context);
-        let heap = context.books.heap();
-        let room = &mut context.sessions.room;
+        let heap = context.accounts.heap();
+        let headroom = &mut context.sessions.headroom;
         let now = context.now.mono;
         let share = heap.shrink(share);
         // No client here can free these copies, so they must not fill the share.
         held.sessions += copies.min(share / 2);
         // Only the budget of a whole process has room for an item that is larger than the share.
-        let is_derived = setting == 0 && context.books.budget().process().is_some();
+        let is_derived = setting == 0 && context.accounts.budget().process().is_some();
         let item = context.config.limits.result_bytes;
-        *room =
+        *headroom =
             ClientShare::new(share, if is_derived { item } else { item.min(share) }, held.total());
-        room.note_lasting(held.commands + held.sessions);
-        room.keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
+        headroom.note_lasting(held.commands + held.sessions);
+        headroom
+            .keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
         if heap.is_critical() {
-            room.keep_for_modest();
+            headroom.keep_for_modest();
         }
         // Beyond half of the share, each turn counts.
-        let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
+        let mark = if headroom.used() < share / 2 { headroom.used() + share / 8 } else { 0 };
         self.memory.held = held;
         self.memory.resting = held.total().saturating_sub(share).min(held.unread + queued);
         self.memory.counted_at = now;
@@ -252,7 +256,7 @@ impl Clients {
 /// Leaves the largest incomplete reply out of a full share: it is the item that may exceed that.
 /// Its client cannot read it, so its other parts would wait for room in vain.
 fn without_item(held: Holding, context: &Context<'_>) -> Holding {
-    if !context.sessions.room.is_full() || !context.read_queue.has_waiting() {
+    if !context.sessions.headroom.is_full() || !context.read_queue.has_waiting() {
         return held;
     }
     let item = context.sessions.iter().map(|(_, client)| client.incomplete_bytes()).max();
@@ -261,30 +265,30 @@ fn without_item(held: Holding, context: &Context<'_>) -> Holding {
 
 /// The use beyond which clients are closed. A script exists twice, since its client keeps a copy in
 /// case it is handed back. A share that is smaller than the largest command has no room for that.
-fn most_with_copy(context: &Context<'_>) -> usize {
-    let room = &context.sessions.room;
-    let item = room.most() - room.share();
+fn max_with_copy(context: &Context<'_>) -> usize {
+    let headroom = &context.sessions.headroom;
+    let item = headroom.max() - headroom.share();
     let copy = context.sessions.iter().map(|(_, client)| client.keeping.bytes).max().unwrap_or(0);
-    room.most() + if item > room.share() { copy.min(item) } else { 0 }
+    headroom.max() + if item > headroom.share() { copy.min(item) } else { 0 }
 }
 
 /// Whether a write of this size would wait only because keys have filled the heap. No client can
 /// make room then. So a deletion has to run, and a growing write has to get its error.
 fn would_wait_in_vain(spec: &Spec, bytes: usize, context: &Context<'_>) -> bool {
-    let room = &context.sessions.room;
+    let headroom = &context.sessions.headroom;
     let is_write = writes(spec) && spec.scope != Scope::Exec && !spec.runs_script();
     let is_refused = || spec.ceiling() == Some(Ceiling::Full) && is_node_full(context);
     is_write
-        && context.books.heap().is_critical()
-        && !room.is_full()
-        && (bytes <= room.share() / 2 || is_refused())
+        && context.accounts.heap().is_critical()
+        && !headroom.is_full()
+        && (bytes <= headroom.share() / 2 || is_refused())
 }
 
 fn is_node_full(context: &Context<'_>) -> bool {
     let config = context.config;
     let now = context.now.mono;
     matches!(
-        context.peers.rooms.lack(config.node, now, config.timing.patience),
+        context.peers.headrooms.lack(config.node, now, config.timing.request_timeout),
         Some(Lack::Full(_))
     )
 }
@@ -296,7 +300,7 @@ fn is_unbounded(spec: &Spec, args: &Args<'_>) -> bool {
 
 /// Whether a critical heap stops a read. SCAN then takes small steps, to find the keys to delete.
 fn lacks_heap(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
-    context.books.heap().is_critical()
+    context.accounts.heap().is_critical()
         && is_unbounded(spec, args)
         && !matches!(spec.name, "scan" | "randomkey" | "watch")
 }
@@ -315,9 +319,9 @@ impl Memory {
         self.due.0 = Instant(0);
     }
 
-    /// Whether a command runs although the room is tight.
+    /// Whether a command runs although the headroom is tight.
     fn spares(&self, client: ClientId, args: &Args<'_>, context: &Context<'_>) -> bool {
-        let room = &context.sessions.room;
+        let headroom = &context.sessions.headroom;
         let Some(client) = context.sessions.client(client).filter(|it| !it.closing) else {
             return true;
         };
@@ -326,8 +330,8 @@ impl Memory {
             matches!(spec.scope, Scope::Exec | Scope::Unsubscribe(_))
                 || matches!(spec.name, "discard" | "unwatch" | "reset" | "quit")
         });
-        let lacks_room = spec.is_some_and(|spec| {
-            room.is_full() && is_unbounded(spec, args)
+        let lacks_headroom = spec.is_some_and(|spec| {
+            headroom.is_full() && is_unbounded(spec, args)
                 || lacks_heap(spec, args, context) && !refuses_read(spec, args, context)
         });
         let own = client.holding(&context.out.replies);
@@ -335,61 +339,65 @@ impl Memory {
         let bytes = args.bytes_len() + args.len() * NAME_BYTES;
         let is_stuck = || spec.is_some_and(|spec| would_wait_in_vain(spec, bytes, context));
         let is_modest = client.pending() == 0
-            && (holds + bytes <= room.small() || holds <= room.small() && is_stuck())
-            && !lacks_room
+            && (holds + bytes <= headroom.small() || holds <= headroom.small() && is_stuck())
+            && !lacks_headroom
             && (frees || !self.suspects.include(client, context));
         // Small commands can have large replies, so each turn takes only so much beyond the share.
-        let has_room = !room.is_full() || room.used() < self.held.total() + room.portion();
-        client.connection.is_of_node || (is_modest && has_room)
+        let has_headroom =
+            !headroom.is_full() || headroom.used() < self.held.total() + headroom.portion();
+        client.connection.is_of_node || (is_modest && has_headroom)
     }
 
     /// Whether other engines and nodes should hold their large replies back.
-    fn wants_pause(&self, room: &ClientShare) -> bool {
-        self.held.unread >= room.portion()
-            && self.held.replies + self.held.output >= room.share() / 2
+    fn wants_pause(&self, headroom: &ClientShare) -> bool {
+        self.held.unread >= headroom.portion()
+            && self.held.replies + self.held.output >= headroom.share() / 2
     }
 
     /// Whether commands have waited too long, while clients have read too little to make room.
-    fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
-        let room = &context.sessions.room;
+    fn has_timed_out(&mut self, context: &Context<'_>) -> bool {
+        let headroom = &context.sessions.headroom;
         let now = context.now.mono;
         let unread = self.held.unread;
         let reads = || context.sessions.iter().any(|(_, client)| client.awaits_partition());
-        let permits = &context.peers.rooms.permits;
+        let permits = &context.peers.headrooms.permits;
         let waits = self.has_refused
             || context.read_queue.is_awaited(now)
             || permits.is_hurried(&context.config.timing, now);
-        if !((room.is_tight() && waits) || (self.wants_pause(room) && reads())) {
+        if !((headroom.is_tight() && waits) || (self.wants_pause(headroom) && reads())) {
             self.waiting = None;
             return false;
         }
-        let begun = || Waiting { lasted: Span(0), seen_at: now, most_unread: unread };
+        let begun = || Waiting { lasted: Span(0), seen_at: now, max_unread: unread };
         let waiting = self.waiting.get_or_insert_with(begun);
         waiting.lasted.0 += now.since(waiting.seen_at).min(LONGEST_TURN).0;
         waiting.seen_at = now;
-        if unread + room.portion() / 2 < waiting.most_unread && !room.is_tight_without_replies() {
+        if unread + headroom.portion() / 2 < waiting.max_unread
+            && !headroom.is_tight_without_replies()
+        {
             *waiting = begun();
         }
-        waiting.most_unread = waiting.most_unread.max(unread);
-        if room.is_tight() && permits.has_recent_command(&context.config.timing, now) {
+        waiting.max_unread = waiting.max_unread.max(unread);
+        if headroom.is_tight() && permits.has_recent_command(&context.config.timing, now) {
             // That command will make room, and no further one begins meanwhile.
             waiting.lasted = Span(0);
         }
-        self.waiting.take_if(|waiting| waiting.lasted >= PATIENCE).is_some()
+        self.waiting.take_if(|waiting| waiting.lasted >= TIMEOUT).is_some()
     }
 
     /// Closes the clients that hold most, if that is due. Returns whether there were any.
     fn close_greedy(&mut self, context: &mut Context<'_>) -> bool {
-        let is_overdue = self.has_lost_patience(context);
-        let room = &context.sessions.room;
-        if !is_overdue && self.held.total() <= room.most() {
+        let is_overdue = self.has_timed_out(context);
+        let headroom = &context.sessions.headroom;
+        if !is_overdue && self.held.total() <= headroom.max() {
             return false;
         }
         // The allowance covers a command with a permit, and closing its client would not end it.
-        let permitted: BTreeMap<_, _> = context.peers.rooms.permits.running_commands().collect();
-        let most = most_with_copy(context) + COUNTED_COPIES * permitted.values().sum::<usize>();
-        let share = room.share();
-        let small = room.small();
+        let permitted: BTreeMap<_, _> =
+            context.peers.headrooms.permits.running_commands().collect();
+        let max = max_with_copy(context) + COUNTED_COPIES * permitted.values().sum::<usize>();
+        let share = headroom.share();
+        let small = headroom.small();
         let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
         let closable = closable.filter(|(id, _)| !permitted.contains_key(id));
         let mut theirs = context.sessions.channels.shared.bytes();
@@ -409,8 +417,8 @@ impl Memory {
             let is_enough = match (is_overdue, is_spared) {
                 (true, false) => theirs <= share / 4,
                 (true, true) => theirs <= share / 2 || !ClientShare::new(share, 0, used).is_tight(),
-                (false, false) => used <= most,
-                (false, true) => used <= most || theirs <= share / 2,
+                (false, false) => used <= max,
+                (false, true) => used <= max || theirs <= share / 2,
             };
             if is_enough {
                 break;
@@ -425,11 +433,11 @@ impl Memory {
 
     /// Tells the other engines and nodes whether to hold their large replies back.
     fn announce(&mut self, context: &mut Context<'_>) {
-        let room = &context.sessions.room;
+        let headroom = &context.sessions.headroom;
         let now = context.now.mono;
         let config = context.config;
-        let own = self.wants_pause(room);
-        let any = own || context.read_queue.is_sibling_behind(room.portion(), now);
+        let own = self.wants_pause(headroom);
+        let any = own || context.read_queue.is_sibling_behind(headroom.portion(), now);
         let before = core::mem::replace(&mut self.paused, (own, any));
         let repeats = self.repeat_at <= now;
         if repeats {

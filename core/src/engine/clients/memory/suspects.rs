@@ -1,8 +1,8 @@
-//! Finds the clients behind memory that the books miss, once the heap is critical.
+//! Finds the clients behind memory that the accounts miss, once the heap is critical.
 //!
 //! No list says what such memory is. But a client can only make a node hold it by sending commands.
-//! So the *weight* of a client is what it has sent, plus what the books know of it. Recent commands
-//! count first, or the busy connections of a pool would always be the heaviest.
+//! So the *weight* of a client is what it has sent, plus what the accounts know of it. Recent
+//! commands count first, or the busy connections of a pool would always be the heaviest.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -19,13 +19,13 @@ const RETRY_AFTER: Span = Span::millis(500);
 const GROWTH_PART: usize = 16;
 /// All clients that are no suspects together weigh less than this part of the missed memory.
 const INNOCENT_PART: usize = 8;
-/// The half-life of recent commands, while the books explain the heap.
+/// The half-life of recent commands, while the accounts explain the heap.
 const HALF_LIFE: Span = Span::millis(10_000);
 
 /// The suspects among the clients of an engine.
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
-    /// The weight above which a client is one. `None` while the books explain the heap.
+    /// The weight above which a client is one. `None` while the accounts explain the heap.
     floor: Option<usize>,
     /// The next ones are closed at this time, or at this size of the heap.
     due: (Instant, usize),
@@ -40,12 +40,13 @@ impl Suspects {
 
     /// Closes the heaviest ones, if that is due. Returns their number.
     pub(in crate::engine::clients) fn close(&mut self, context: &mut Context<'_>) -> u64 {
-        let heap = context.books.heap();
+        let heap = context.accounts.heap();
         let now = context.now.mono;
         // Other causes get the benefit of the doubt until a quarter of the reserve is left.
         let has_time = heap.overdraft() < heap.reserve() / 4 * 3;
-        let blames_keys = heap.booked.by(Holder::Keys) > context.books.budget().share(Holder::Keys);
-        if !heap.is_critical() || heap.unbooked() <= heap.reserve() || has_time && blames_keys {
+        let blames_keys =
+            heap.accounted.by(Holder::Keys) > context.accounts.budget().share(Holder::Keys);
+        if !heap.is_critical() || heap.unaccounted() <= heap.reserve() || has_time && blames_keys {
             (self.floor, self.due) = Default::default();
             self.age(context);
             return 0;
@@ -58,16 +59,17 @@ impl Suspects {
             .map(|(id, it)| (it.connection.no_evict, Reverse(weights(it, context)), id))
             .collect();
         let engines = usize::from(context.config.engines);
-        let floor = heap.unbooked() / INNOCENT_PART / engines / clients.len().max(1);
+        let floor = heap.unaccounted() / INNOCENT_PART / engines / clients.len().max(1);
         self.floor = Some(floor);
-        if has_time && context.books.is_defragmenting() {
+        if has_time && context.accounts.is_defragmenting() {
             // Gaps between values may explain the heap, so the suspects only wait.
             return 0;
         }
         clients.retain(|(_, Reverse([_, whole]), _)| *whole > floor);
         clients.sort_unstable();
         // A command with a permit ends by itself, and no sooner if its client is closed.
-        let permitted: BTreeMap<_, _> = context.peers.rooms.permits.running_commands().collect();
+        let permitted: BTreeMap<_, _> =
+            context.peers.headrooms.permits.running_commands().collect();
         clients.retain(|(_, _, id)| !permitted.contains_key(id));
         let mut wanted = (heap.overdraft() / engines).saturating_sub(permitted.values().sum());
         let mut closed = 0;

@@ -33,7 +33,7 @@ use crate::session::{Client, Parked, REREAD};
 use crate::time::{Instant, Span};
 
 /// A read goes to the coordinator after this many passes with a conflict.
-const MOST_CONFLICTS: u32 = 4;
+const MAX_CONFLICTS: u32 = 4;
 
 /// The time before the first retry of a refused transaction. It doubles up to the longest.
 const FIRST_PAUSE: Span = Span::millis(5);
@@ -103,7 +103,7 @@ pub(in crate::engine::clients) fn crosses(asked: &Asked<'_>, context: &Context<'
             && command::may_cross(spec, args)
     };
     let crosses = match spec.scope {
-        // Otherwise it could fall between the pieces of any client's transaction.
+        // Otherwise it could fall between the write sets of any client's transaction.
         Scope::EveryWrite(_) if is_flush(spec) => return true,
         Scope::EveryWrite(_) => spec.uses_texts() && context.ring.level() >= Level::RELEASE_0_8,
         Scope::Read | Scope::Write => are_apart(),
@@ -133,8 +133,8 @@ pub(in crate::engine::clients) fn participants(
 }
 
 /// The reply to the only command of a transaction, or else its error.
-pub(super) fn only_reply(answer: &[u8]) -> &[u8] {
-    answer.strip_prefix(b"*1\r\n").unwrap_or(answer)
+pub(super) fn only_reply(reply: &[u8]) -> &[u8] {
+    reply.strip_prefix(b"*1\r\n").unwrap_or(reply)
 }
 
 /// Sends the arguments of EXEC to the coordinator.
@@ -238,12 +238,12 @@ impl Submitter {
         });
     }
 
-    /// Takes the answer of the coordinator, or those to a pass of a read. Returns the reply to a
+    /// Takes the reply of the coordinator, or those to a pass of a read. Returns the reply to a
     /// unit of a pipeline.
     pub(super) fn take<'a>(
         &mut self,
         ticket: Ticket,
-        answer: &'a [u8],
+        response: &'a [u8],
         (Parts { router, users, .. }, cursors): (Parts<'_>, &mut Cursors),
         partitions: &mut Partitions,
         context: &mut Context<'_>,
@@ -251,14 +251,15 @@ impl Submitter {
         let mut submission = self.open.remove(&ticket.client).expect("it was parked here");
         // A pass of a read ends with any of its parts.
         let ticket = submission.ticket;
-        let Some(answer) = submission.take(answer, &mut self.horizons, context) else {
+        let Some(response) = submission.take(response, &mut self.horizons, context) else {
             self.park(submission, context);
             return None;
         };
         let Submission { proto, form, ref flush, .. } = submission;
-        let is_oom = answer.get(1..).is_some_and(|text| text.starts_with(command::OOM.as_bytes()));
+        let is_oom =
+            response.get(1..).is_some_and(|text| text.starts_with(command::OOM.as_bytes()));
         match flush {
-            Some(flush) if only_reply(&answer) == b"+OK\r\n" => {
+            Some(flush) if only_reply(&response) == b"+OK\r\n" => {
                 router.flush_eventual(
                     &flush.asked(&mut ArgsBuffer::default()),
                     partitions,
@@ -267,16 +268,16 @@ impl Submitter {
             }
             _ if let Some(query) = &submission.paged => {
                 let mut buffer = ArgsBuffer::default();
-                cursors.deliver(&query.asked(&mut buffer), only_reply(&answer), users, context);
+                cursors.deliver(&query.asked(&mut buffer), only_reply(&response), users, context);
             }
-            _ if form == Form::Pipeline => return Some(answer),
-            _ if form == Form::Command => context.reply_bytes(ticket, only_reply(&answer)),
+            _ if form == Form::Pipeline => return Some(response),
+            _ if form == Form::Command => context.reply_bytes(ticket, only_reply(&response)),
             _ if is_oom => {
                 let client = context.sessions.client_mut(ticket.client).expect("it is open");
                 client.connection.transaction.take_if(|it| it.awaits_reply());
                 context.reply(ticket, proto, |reply| reply.error(command::EXEC_OOM));
             }
-            _ => take_applied(ticket, &answer, context),
+            _ => take_applied(ticket, &response, context),
         }
         None
     }
@@ -306,7 +307,7 @@ impl Submission {
             Form::Pipeline => commands.finish_pipeline(),
             Form::Command | Form::Transaction => commands.submit_under(first),
         };
-        context.sessions.room.take(words.len());
+        context.sessions.headroom.take(words.len());
         Self {
             ticket,
             proto,
@@ -317,7 +318,7 @@ impl Submission {
             since: None,
             pause: FIRST_PAUSE,
             send_at: context.now.mono,
-            attempts: if writes { 0 } else { MOST_CONFLICTS },
+            attempts: if writes { 0 } else { MAX_CONFLICTS },
             read: None,
             has_read: false,
             flush: None,
@@ -335,23 +336,23 @@ impl Submission {
     ) {
         let &Self { ticket, proto, watched_under, .. } = &*self;
         let ring = context.ring;
-        let most = context.config.limits.result_bytes;
+        let max = context.config.limits.result_bytes;
         let first = context.partitioning.first();
         let mut buffer = ArgsBuffer::default();
         self.since.get_or_insert(context.now.mono);
         self.read.take_if(|read| read.placed_under() != first);
         if watched_under.is_some_and(|it| it != first) {
             return context.reply(ticket, proto, put_nothing);
-        } else if self.words.len() > most {
+        } else if self.words.len() > max {
             return context.reply(ticket, proto, |reply| reply.error(command::TOO_LARGE));
         }
         // The coordinator paces larger replies, but it would have to log them.
-        let paced = most.min(context.sessions.room.portion());
+        let paced = max.min(context.sessions.headroom.portion());
         if self.read.is_none() && self.attempts > 0 {
             let args = buffer.decode(&self.words).expect("it was encoded here");
-            let chance = context.chance.bits();
+            let rng = context.rng.bits();
             self.read =
-                ReadAcross::new((&args, proto), (ring, horizons), (paced, chance)).map(Box::new);
+                ReadAcross::new((&args, proto), (ring, horizons), (paced, rng)).map(Box::new);
             self.attempts = if self.read.is_some() { self.attempts - 1 } else { 0 };
         }
         let Some(read) = &self.read else {
@@ -363,9 +364,9 @@ impl Submission {
             }
             return send((ticket, proto), &self.words, router, partitions, context);
         };
-        let most = if self.form == Form::Command && read.is_plain() { most } else { paced };
+        let max = if self.form == Form::Command && read.is_plain() { max } else { paced };
         let gather = context.sessions.split(ticket, Merge::Concat, proto, read.len(), Vec::new());
-        gather.expect("its client is connected").keep_apart(most);
+        gather.expect("its client is connected").keep_apart(max);
         let agreed = Agreed { manner: Manner::Dated, ..Agreed::default() };
         let first_number = if core::mem::replace(&mut self.has_read, true) { REREAD } else { 0 };
         for (number, (part, words)) in (first_number..).zip(read.pass()) {
@@ -389,14 +390,15 @@ impl Submission {
     /// Returns the reply to EXEC, unless it has to be sent again.
     fn take<'a>(
         &mut self,
-        answer: &'a [u8],
+        response: &'a [u8],
         horizons: &mut Horizons,
         context: &mut Context<'_>,
     ) -> Option<Cow<'a, [u8]>> {
         let now = context.now.mono;
         let waited = self.since.map_or(Span(0), |since| now.since(since));
-        let is_patient = waited < context.config.timing.patience;
-        let refusal = each_reply(answer).find(|it| it.strip_prefix(b"-").is_some_and(is_temporary));
+        let is_patient = waited < context.config.timing.request_timeout;
+        let refusal =
+            each_reply(response).find(|it| it.strip_prefix(b"-").is_some_and(is_temporary));
         let takes_errors = self.read.as_ref().is_some_and(|read| read.takes_errors());
         match (self.read.take(), refusal.filter(|_| !takes_errors)) {
             (Some(read), _) if read.placed_under() != context.partitioning.first() => {}
@@ -408,15 +410,15 @@ impl Submission {
                 self.send_at = now.plus(self.pause);
                 self.pause = Span(2 * self.pause.0).min(LONGEST_PAUSE);
             }
-            (None, None) => return Some(answer.into()),
-            (Some(mut read), None) => match read.take(answer, horizons, waited) {
+            (None, None) => return Some(response.into()),
+            (Some(mut read), None) => match read.take(response, horizons, waited) {
                 Pass::Next => self.read = Some(read),
                 Pass::Reply(reply) => return Some(reply.into()),
                 Pass::Conflict => {}
                 Pass::Unfit if self.form == Form::Command && read.is_plain() => {
                     self.attempts = 0;
                     // The coordinator has the same bound.
-                    return each_reply(answer).find(|it| Reply::is_too_long(it)).map(Cow::from);
+                    return each_reply(response).find(|it| Reply::is_too_long(it)).map(Cow::from);
                 }
                 Pass::Unfit => self.attempts = 0,
             },

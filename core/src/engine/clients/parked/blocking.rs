@@ -9,7 +9,7 @@
 //! keys lie in several partitions, the engine asks each, and sends the command to the coordinator.
 //!
 //! **Invariant: no element is taken for a client that has got a timeout.** So a timeout waits for
-//! the answer of a write that has begun. If the client disconnects meanwhile, the engine puts the
+//! the reply of a write that has begun. If the client disconnects meanwhile, the engine puts the
 //! element back.
 //!
 //! **Invariant: a client gets nil only if its keys had nothing for it after its timeout.** A silent
@@ -38,7 +38,7 @@ use crate::time::{Instant, Span};
 use wait::{Homes, State, Wait};
 
 /// Clients of one engine that may wait at a time.
-const MOST: usize = 65_536;
+const MAX: usize = 65_536;
 /// The least time that a leader on another node gets to offer an element that is there already.
 /// Redis rounds timeouts up by as much.
 const FIRST_LOOK: Span = Span::millis(100);
@@ -64,7 +64,7 @@ impl Blocked {
     }
 
     /// Whether a command is on its way to take an element, or to put it back.
-    pub(in crate::engine::clients) fn is_taking(&self) -> bool {
+    pub(in crate::engine) fn is_taking(&self) -> bool {
         self.waits.values().any(|wait| matches!(wait.state, State::Running | State::Looking { .. }))
     }
 
@@ -98,12 +98,12 @@ impl Blocked {
     pub(in crate::engine::clients) fn take(
         &mut self,
         partition: PartitionId,
-        answer: Place,
+        reply: Place,
         number: u64,
     ) {
-        if self.questions.answer(partition, answer, number) {
+        if self.questions.reply(partition, reply, number) {
             // This time has passed, and lets the commands run in the order of their offers.
-            self.set(number, State::Ready, Some(Instant(answer.place)));
+            self.set(number, State::Ready, Some(Instant(reply.place)));
         }
     }
 
@@ -185,9 +185,9 @@ impl Blocked {
         if router.redirect_queued(homes.awaited[0], asked, context) {
             return;
         }
-        if self.len() >= MOST {
+        if self.len() >= MAX {
             return context.reply(ticket, proto, |reply| {
-                reply.error_format(format_args!("ERR {MOST} clients wait for an element already"));
+                reply.error_format(format_args!("ERR {MAX} clients wait for an element already"));
             });
         }
         context.sessions.note_blocked(ticket, args);
@@ -241,7 +241,7 @@ impl Blocked {
     }
 
     /// Lets all commands wait at the new partitions.
-    pub(in crate::engine::clients) fn switch(&mut self, context: &Context<'_>) {
+    pub(in crate::engine) fn switch(&mut self, context: &Context<'_>) {
         self.questions.clear();
         let asked = self.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
         for number in asked.map(|(number, _)| *number).collect::<Vec<_>>() {
@@ -290,14 +290,14 @@ impl Blocked {
             let mut buffer = ArgsBuffer::default();
             match Homes::of(&wait.command.asked(&mut buffer), context) {
                 Ok(homes) => wait.homes = homes,
-                Err(text) => return self.answer(number, |reply| reply.error(text), context),
+                Err(text) => return self.reply(number, |reply| reply.error(text), context),
             }
         }
         if wait.state == State::Ready
             && let Some(error) = users.recheck(&wait.command, context)
         {
             self.withdraw(number, partitions, context);
-            return self.answer(number, |reply| reply.raw(&error), context);
+            return self.reply(number, |reply| reply.raw(&error), context);
         }
         if wait.since.is_none() && !wait.runs_first && !wait.unblocked {
             let mut leaders = wait.homes.awaited.iter().map(|id| router.leader(*id));
@@ -323,7 +323,7 @@ impl Blocked {
                 if over {
                     let write = if wait.unblocked { put_unblocked } else { put_nothing };
                     self.withdraw(number, partitions, context);
-                    return self.answer(number, write, context);
+                    return self.reply(number, write, context);
                 }
                 wait.since.get_or_insert(now);
                 let until = wait.until;
@@ -384,7 +384,7 @@ impl Blocked {
     }
 
     /// Answers the client of a command.
-    fn answer(
+    fn reply(
         &mut self,
         number: u64,
         write: impl FnOnce(&mut Reply<'_>),
@@ -398,33 +398,33 @@ impl Blocked {
         context.reply(ticket, proto, write);
     }
 
-    /// Takes the answer to a command that was sent on behalf of a client.
+    /// Takes the reply to a command that was sent on behalf of a client.
     pub(in crate::engine::clients) fn take_popped(
         &mut self,
         number: u64,
-        answer: &[u8],
+        response: &[u8],
         context: &mut Context<'_>,
     ) {
         let Some(wait) = self.waits.get(&number) else { return };
         let now = context.now.mono;
         let ticket = wait.command.ticket;
         let gone = !context.sessions.is_open(ticket);
-        let answer = if wait.homes.is_across { across::only_reply(answer) } else { answer };
-        let decoded = decode(answer).ok().flatten().map(|(value, _)| value);
+        let response = if wait.homes.is_across { across::only_reply(response) } else { response };
+        let decoded = decode(response).ok().flatten().map(|(value, _)| value);
         let is_refused = matches!(decoded, Some(Value::Error(text)) if is_temporary(text));
         match decoded {
-            _ if is_refused && !gone && wait.has_lost_patience(context) => {
-                self.answer(number, |reply| reply.raw(answer), context);
+            _ if is_refused && !gone && wait.has_timed_out(context) => {
+                self.reply(number, |reply| reply.raw(response), context);
             }
             _ if let State::Looking { left, found } = wait.state => {
                 // A key of another type has nothing for the client. Other errors prove nothing.
-                let is_empty = answer == b":0\r\n" || answer.starts_with(b"-WRONGTYPE");
+                let is_empty = response == b":0\r\n" || response.starts_with(b"-WRONGTYPE");
                 match (left - 1, found || !is_empty) {
                     (0, true) => self.set(number, State::Ready, Some(now)),
                     (0, false) if wait.unblocked => {
-                        self.answer(number, put_unblocked, context);
+                        self.reply(number, put_unblocked, context);
                     }
-                    (0, false) => self.answer(number, put_nothing, context),
+                    (0, false) => self.reply(number, put_nothing, context),
                     (left, found) => self.set(number, State::Looking { left, found }, None),
                 }
             }
@@ -448,7 +448,7 @@ impl Blocked {
                 self.set(number, State::Unasked, Some(now.plus(RETRY_AFTER)));
             }
             Some(_) if !gone => {
-                self.answer(number, |reply| reply.raw(answer), context);
+                self.reply(number, |reply| reply.raw(response), context);
             }
             Some(_) if is_refused && wait.puts_back => {
                 self.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
@@ -464,12 +464,12 @@ pub(in crate::engine::clients) fn blocks(Asked { spec, args, .. }: &Asked<'_>) -
     spec.scope == Scope::Write && spec.waits_for_element() || spec.wait_for_entries(args).is_some()
 }
 
-/// The answer after a timeout.
+/// The reply after a timeout.
 pub(in crate::engine::clients) fn put_nothing(reply: &mut Reply<'_>) {
     reply.null_array();
 }
 
-/// The answer after CLIENT UNBLOCK with ERROR.
+/// The reply after CLIENT UNBLOCK with ERROR.
 pub(super) fn put_unblocked(reply: &mut Reply<'_>) {
     reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 }
@@ -493,6 +493,6 @@ fn send(
     let rank = wait.rank_for(partition, context);
     let question = Question::Elements { series, place, number, waited, rank, keyspace, args };
     let engine = context.config.engine;
-    let life = context.life;
-    partitions.ask(&Query { partition, engine, life, question }, context);
+    let boot = context.boot;
+    partitions.ask(&Query { partition, engine, boot, question }, context);
 }

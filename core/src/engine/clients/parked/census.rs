@@ -2,7 +2,7 @@
 //! one Redis. In cluster mode, it needs those of the eventual partitions that this node stands for.
 //!
 //! The engine asks their partitions, and parks INFO meanwhile. INFO must also work in an
-//! outage. So it waits only briefly, and a silent partition counts with its last answer.
+//! outage. So it waits only briefly, and a silent partition counts with its last reply.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -23,7 +23,7 @@ use crate::time::{Instant, Span};
 const INFO: CommandId = CommandId::named("info");
 
 /// The longest time that INFO waits for one round of questions.
-const PATIENCE: Span = Span::millis(200);
+const TIMEOUT: Span = Span::millis(200);
 
 /// The keys of one keyspace in one partition.
 type Part = (PartitionId, Keyspace);
@@ -68,7 +68,7 @@ impl Census {
         context.sessions.park(asked.ticket, Parked::Census);
         self.waiting.insert(asked.ticket.client, StoredCommand::new(asked));
         if self.until.is_none() {
-            self.until = Some(context.now.mono.plus(PATIENCE));
+            self.until = Some(context.now.mono.plus(TIMEOUT));
             let parts = elsewhere(context);
             self.keys.retain(|part, _| parts.contains(part));
             for part in parts.into_iter().filter(|part| self.open.insert(*part)) {
@@ -97,11 +97,11 @@ impl Census {
         self.waiting.values().map(StoredCommand::memory).sum()
     }
 
-    /// Takes the answer to a question.
-    pub(in crate::engine::clients) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
+    /// Takes the reply to a question.
+    pub(in crate::engine::clients) fn take_reply(&mut self, ticket: Ticket, reply: &[u8]) {
         let part = (PartitionId((ticket.sequence >> 8) as u32), Keyspace(ticket.sequence as u8));
         self.open.remove(&part);
-        self.keys.extend(KeyCounts::take(answer).map(|counts| (part, counts)));
+        self.keys.extend(KeyCounts::take(reply).map(|counts| (part, counts)));
     }
 
     /// When the round needs a turn even if nothing arrives.

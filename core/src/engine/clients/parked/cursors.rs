@@ -21,7 +21,7 @@ use crate::context::{Context, Origin};
 use crate::engine::clients::Asked;
 use crate::engine::clients::server::client_ids::{ClientIds, Place};
 use crate::engine::clients::server::node_wide::{NO_PARTITION, ask_engines};
-use crate::engine::clients::users::Users;
+use crate::engine::users::Users;
 use crate::resp::{Args, ArgsBuffer, Reply, Value, decode};
 use crate::time::{Instant, Span};
 
@@ -94,7 +94,7 @@ impl Cursors {
         let new =
             new.and_then(|(paging, owner)| Cursor::of(result, query.args.at(1), owner, paging));
         let Some(mut cursor) = new else { return context.reply_bytes(query.ticket, result) };
-        let most = BYTES_MAX.min(context.books.budget().share(Holder::Commands) / 2);
+        let max = BYTES_MAX.min(context.accounts.budget().share(Holder::Commands) / 2);
         let ids = self.ids.get_or_insert_with(|| ClientIds::new(context.config));
         let id = ids.next(context.config, self.open.keys().copied());
         let mut page = Vec::new();
@@ -102,10 +102,10 @@ impl Cursors {
             if self.is_full_for(&cursor.owner) {
                 return context.reply_bytes(query.ticket, TOO_MANY);
             }
-            if self.bytes + cursor.memory() > most {
+            if self.bytes + cursor.memory() > max {
                 return context.reply_bytes(query.ticket, TOO_LARGE);
             }
-            context.sessions.room.take(cursor.memory());
+            context.sessions.headroom.take(cursor.memory());
             self.keep(id, cursor, context.now.mono);
         }
         context.reply_bytes(query.ticket, &page);
@@ -156,7 +156,7 @@ impl Cursors {
         let mut bytes = Vec::new();
         let reply = &mut Reply::new(&mut bytes, asked.proto);
         self.run(order, asked.args.at(last), context.now.mono, reply);
-        context.answer_bytes(NO_PARTITION, origin, &bytes);
+        context.reply_bytes_to(NO_PARTITION, origin, &bytes);
     }
 
     /// When a turn is needed even if nothing arrives.

@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::command::connection::{Connection, Other, Transaction, WRONG_LOGIN};
-use crate::command::{self, ReturnedMessages, Scope, answers_most};
+use crate::command::{self, ReturnedMessages, Scope, max_replies};
 use crate::context::Context;
 use crate::engine::clients::kind_of;
 use crate::engine::clients::multi::{client, connection};
@@ -15,21 +15,21 @@ use crate::message::Ticket;
 use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
 use crate::session::{Kind, PARTIAL};
 
-/// The answer to WATCH: the keys with their versions, or an error.
-pub(super) fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
+/// The reply to WATCH: the keys with their versions, or an error.
+pub(super) fn take_watched(ticket: Ticket, response: &[u8], context: &mut Context<'_>) {
     let partitioning = context.partitioning;
     let is_unreachable = client(ticket, context).is_unreachable;
     let connection = connection(ticket, context);
     let Connection { keyspace, proto, .. } = *connection;
-    let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
+    let Ok(Some((Value::Array(mut words), _))) = decode(response) else {
         if is_unreachable {
             // It never sees this error, so its transaction must not run without the watch.
             connection.transaction.get_or_insert_default().outdated = true;
         }
         // No key is watched, even if some partitions have replied.
-        let cause = answer.get(1..).and_then(|error| error.strip_prefix(PARTIAL));
+        let cause = response.get(1..).and_then(|error| error.strip_prefix(PARTIAL));
         let error = cause.map(|cause| [b"-", cause].concat());
-        return context.reply_bytes(ticket, error.as_deref().unwrap_or(answer));
+        return context.reply_bytes(ticket, error.as_deref().unwrap_or(response));
     };
     let transaction = connection.transaction.get_or_insert_default();
     while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {
@@ -40,50 +40,50 @@ pub(super) fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<
     context.reply(ticket, proto, |reply| reply.simple("OK"));
 }
 
-/// The answer to the commands with keys. Those without keys are due now, if EXEC has left any.
+/// The reply to the commands with keys. Those without keys are due now, if EXEC has left any.
 pub(in crate::engine::clients) fn take_applied(
     ticket: Ticket,
-    answer: &[u8],
+    reply: &[u8],
     context: &mut Context<'_>,
 ) {
     match connection(ticket, context).transaction.take_if(|it| it.awaits_reply()) {
-        Some(mut transaction) => join_others(ticket, &mut transaction, answer, context),
-        None => context.reply_bytes(ticket, answer),
+        Some(mut transaction) => join_others(ticket, &mut transaction, reply, context),
+        None => context.reply_bytes(ticket, reply),
     }
 }
 
-/// Gives the commands of a transaction that use no keys their places in the reply to EXEC. `answer`
+/// Gives the commands of a transaction that use no keys their places in the reply to EXEC. `reply`
 /// has the replies to the rest, and the messages that its scripts have returned.
 pub(in crate::engine::clients) fn join_others(
     ticket: Ticket,
     transaction: &mut Transaction,
-    answer: &[u8],
+    reply: &[u8],
     context: &mut Context<'_>,
 ) {
-    let Ok(Some((Value::Array(mut answers), length))) = decode(answer) else {
+    let Ok(Some((Value::Array(mut replies), length))) = decode(reply) else {
         // Nothing was done.
-        return context.reply_bytes(ticket, answer);
+        return context.reply_bytes(ticket, reply);
     };
-    // The array, cut where the answers of the other commands belong.
-    let mut pieces = vec![(ticket, Vec::new())];
+    // The array, cut where the replies of the other commands belong.
+    let mut parts = vec![(ticket, Vec::new())];
     let mut others = core::mem::take(&mut transaction.others).into_iter().peekable();
     let mut rest = VecDeque::new();
-    let mut messages = &answer[length..];
-    let mut on_keys = 0..answers.len();
-    let commands = answers.len() + others.len();
-    Reply::new(&mut pieces[0].1, Proto::Resp2).array(commands);
+    let mut messages = &reply[length..];
+    let mut on_keys = 0..replies.len();
+    let commands = replies.len() + others.len();
+    Reply::new(&mut parts[0].1, Proto::Resp2).array(commands);
     for place in 0..commands {
-        let piece = &mut pieces.last_mut().expect("there is a first one").1;
+        let part = &mut parts.last_mut().expect("there is a first one").1;
         match others.next_if(|other| other.place == place || on_keys.is_empty()) {
             // The commands behind it have run as if it failed, so it gets no second try.
             Some(other) if !on_keys.is_empty() && transaction.is_refused_login(&other) => {
-                Reply::new(piece, Proto::Resp2).error(WRONG_LOGIN);
+                Reply::new(part, Proto::Resp2).error(WRONG_LOGIN);
             }
             Some(other) => {
                 let kind = kind_of(other.spec);
                 let id = Some(other.spec.id);
                 rest.push_back((other, context.sessions.begin_behind(ticket, kind, id)));
-                pieces.push((context.sessions.begin_behind(ticket, Kind::Other, None), Vec::new()));
+                parts.push((context.sessions.begin_behind(ticket, Kind::Other, None), Vec::new()));
             }
             None => {
                 let script = on_keys.next().expect("each place has a command");
@@ -91,18 +91,18 @@ pub(in crate::engine::clients) fn join_others(
                 while let Some(message) = ReturnedMessages::take(&mut messages, script) {
                     rest.extend(begin_message(ticket, place, message, context));
                     let behind = context.sessions.begin_behind(ticket, Kind::Other, None);
-                    pieces.push((behind, Vec::new()));
+                    parts.push((behind, Vec::new()));
                 }
-                let piece = &mut pieces.last_mut().expect("there is a first one").1;
-                piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
+                let part = &mut parts.last_mut().expect("there is a first one").1;
+                part.extend_from_slice(replies.next_encoded().unwrap_or_default());
             }
         }
     }
-    for (ticket, bytes) in &pieces {
+    for (ticket, bytes) in &parts {
         context.reply_bytes(*ticket, bytes);
     }
-    let most = answers_most(context.config.limits.result_bytes);
-    client(ticket, context).joined.begin(most);
+    let max = max_replies(context.config.limits.result_bytes);
+    client(ticket, context).joined.begin(max);
     context.sessions.leave_rest(ticket.client, rest);
 }
 

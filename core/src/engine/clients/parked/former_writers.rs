@@ -16,8 +16,8 @@ use crate::message::{Query, Question};
 use crate::time::{Instant, Span};
 
 /// Former writers of one engine, at most: hundreds of restarts while no client sends WAIT.
-const MOST: usize = 4_096;
-/// The answers of replicas count for this long. Then they are asked again.
+const MAX: usize = 4_096;
+/// The replies of replicas count for this long. Then they are asked again.
 const ROUND: Span = Span::millis(200);
 
 /// The former writers that concern some client.
@@ -55,8 +55,8 @@ impl FormerWriters {
         let is_covered =
             |it: &Former| it.partition == id && it.last.actor == last.actor && it.last <= last;
         self.list.retain(|it| it.number >= oldest && !is_covered(it));
-        let has_room = self.list.len() < MOST;
-        if has_room {
+        let has_headroom = self.list.len() < MAX;
+        if has_headroom {
             let holders = BTreeSet::new();
             let until = Instant(0);
             self.list.push(Former {
@@ -68,14 +68,14 @@ impl FormerWriters {
                 is_settled: false,
             });
         }
-        has_room
+        has_headroom
     }
 
     /// The fewest copies that the former writers of a client have, less the first one.
     pub(super) fn reached(&self, client: ClientId, context: &Context<'_>) -> i64 {
         let of = |it: &Former| if context.now.mono < it.until { it.holders.len() } else { 0 };
-        let least = self.list.iter().filter(|it| it.concerns(client, context)).map(of).min();
-        least.map_or(i64::MAX, |holders| i64::from(holders as u32) - 1)
+        let min = self.list.iter().filter(|it| it.concerns(client, context)).map(of).min();
+        min.map_or(i64::MAX, |holders| i64::from(holders as u32) - 1)
     }
 
     /// Asks for the copies of a client's writes, if it is time. Returns when to ask again.
@@ -87,14 +87,14 @@ impl FormerWriters {
     ) -> Option<Instant> {
         let now = context.now.mono;
         let engine = context.config.engine;
-        let life = context.life;
+        let boot = context.boot;
         for former in &mut self.list {
             if former.until <= now && former.concerns(client, context) {
                 former.holders = BTreeSet::new();
                 former.until = now.plus(ROUND);
                 let partition = former.partition;
                 let question = Question::Holds(former.last);
-                partitions.ask(&Query { partition, engine, life, question }, context);
+                partitions.ask(&Query { partition, engine, boot, question }, context);
             }
         }
         self.list.iter().filter(|it| it.concerns(client, context)).map(|it| it.until).min()

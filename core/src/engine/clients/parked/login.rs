@@ -7,7 +7,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::command::access::MOST_BYTES;
+use crate::command::access::MAX_BYTES;
 use crate::command::connection::Login;
 use crate::command::connection::is_password;
 use crate::context::Context;
@@ -16,8 +16,8 @@ use crate::engine::clients::multi::connection;
 use crate::engine::clients::parked::password_rules::{
     PasswordRules, count_passwords, may_need_pin,
 };
-use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, StoredCommand};
+use crate::engine::users::Users;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::{Given, Secret, SecretOutcome, SecretWork};
@@ -26,9 +26,9 @@ use crate::session::Parked;
 use crate::time::Instant;
 
 /// Passwords in one command, at most.
-const MOST_SECRETS: usize = 16;
+const MAX_SECRETS: usize = 16;
 /// Words in one ACL SETUSER, at most.
-const MOST_WORDS: usize = 1024;
+const MAX_WORDS: usize = 1024;
 const TOO_BUSY: &str = "TRYAGAIN too many passwords are being checked: try again later";
 const NO_SUCH_PASSWORD: &str = "ERR Error in ACL SETUSER: The password you are trying to remove from the user does \
                                 not exist";
@@ -72,7 +72,7 @@ enum Stage {
 
 /// The result of checking a login so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::engine::clients) enum Looked {
+pub(in crate::engine) enum Looked {
     /// No result yet.
     NotYet,
     /// The password has none of these hashes, which were all before the leader was asked.
@@ -206,7 +206,7 @@ impl Logins {
     }
 
     /// Checks a login. Returns the result if it is known at once.
-    pub(in crate::engine::clients) fn check(
+    pub(in crate::engine) fn check(
         &mut self,
         asked: &Asked<'_>,
         login: Login,
@@ -314,13 +314,13 @@ impl Logins {
         context: &mut Context<'_>,
     ) -> bool {
         // Every replica processes all of the command.
-        if asked.args.len() > MOST_WORDS || asked.args.bytes_len() > 2 * MOST_BYTES {
+        if asked.args.len() > MAX_WORDS || asked.args.bytes_len() > 2 * MAX_BYTES {
             let text = "ERR too many rules in one ACL SETUSER";
             context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
             return false;
         }
         let passwords = count_passwords(&asked.args);
-        if passwords > MOST_SECRETS {
+        if passwords > MAX_SECRETS {
             let text = "ERR too many passwords in one ACL SETUSER";
             context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
             return false;

@@ -10,7 +10,7 @@ pub(super) mod census;
 mod cursors;
 pub(super) mod exec;
 mod former_writers;
-pub(super) mod login;
+pub(in crate::engine) mod login;
 mod password_rules;
 pub(super) mod questions;
 mod ranges;
@@ -25,13 +25,13 @@ use alloc::borrow::Cow;
 use crate::command::connection::Refusals;
 use crate::command::{self, Collected};
 use crate::context::Context;
+use crate::engine::backup::Backups;
 use crate::engine::clients::Asked;
-use crate::engine::clients::backup::Backups;
-use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::Router;
 use crate::engine::clients::scripts::enveloped;
-use crate::engine::clients::users::Users;
 use crate::engine::partitions::Partitions;
+use crate::engine::reshard::Resharding;
+use crate::engine::users::Users;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::ArgsBuffer;
@@ -218,7 +218,7 @@ impl ParkedCommands {
     }
 
     /// The number of commands that wait for an element or for replicas.
-    pub(super) fn blocked_commands(&self) -> usize {
+    pub(in crate::engine) fn blocked_commands(&self) -> usize {
         self.blocked.len() + self.waits.len()
     }
 

@@ -1,13 +1,13 @@
 //! The questions of this engine to leaders: which of its clients wait for an element.
 //!
-//! **Invariant: a second after a question or an answer is lost, the leader knows all questions
+//! **Invariant: a second after a question or a reply is lost, the leader knows all questions
 //! again.** The engine counts the questions that it sends to a leader, and the leader counts those
-//! that arrive. Both also count the answers. Each message has its place in the series, so one that
+//! that arrive. Both also count the replies. Each message has its place in the series, so one that
 //! comes twice counts once. Once a second, the engine compares the numbers. If they differ, it
 //! begins a new series and asks all its questions again.
 //!
 //! So a client that waits costs nothing. Each partition with such clients costs one short question
-//! and its answer a second.
+//! and its reply a second.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::hint::cold_path;
@@ -21,7 +21,7 @@ use crate::time::{Instant, Span};
 /// Time between two comparisons.
 const COMPARE_EVERY: Span = Span::millis(1_000);
 
-/// The place of a question or an answer: the number of the series, and the place in it.
+/// The place of a question or a reply: the number of the series, and the place in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine::clients) struct Place {
     pub(in crate::engine::clients) series: u64,
@@ -45,12 +45,12 @@ pub(in crate::engine) struct Questions {
 struct Series {
     number: u64,
     leader: Option<NodeId>,
-    /// The commands that wait for an answer, by number.
+    /// The commands that wait for a reply, by number.
     open: BTreeSet<u64>,
     sent: u64,
-    answered: u64,
-    /// The place of the last answer.
-    last_answer: u64,
+    replied: u64,
+    /// The place of the last reply.
+    last_reply: u64,
 }
 
 impl Questions {
@@ -83,16 +83,16 @@ impl Questions {
         series.open.remove(&command).then(|| series.next_place())
     }
 
-    /// The leader has seen an element for a command. Returns whether the answer counts. One of an
+    /// The leader has seen an element for a command. Returns whether the reply counts. One of an
     /// earlier series does not, since the question was asked again. Nor does one that comes twice.
-    pub(super) fn answer(&mut self, partition: PartitionId, answer: Place, command: u64) -> bool {
+    pub(super) fn reply(&mut self, partition: PartitionId, reply: Place, command: u64) -> bool {
         let series = self
             .series
             .get_mut(&partition)
-            .filter(|series| series.number == answer.series && series.last_answer < answer.place);
+            .filter(|series| series.number == reply.series && series.last_reply < reply.place);
         series.is_some_and(|series| {
-            series.last_answer = answer.place;
-            series.answered += 1;
+            series.last_reply = reply.place;
+            series.replied += 1;
             series.open.remove(&command)
         })
     }
@@ -145,8 +145,8 @@ impl Questions {
         for (&partition, &Series { number: series, sent, .. }) in &self.series {
             let question = Question::Received { series, sent };
             let engine = context.config.engine;
-            let life = context.life;
-            partitions.ask(&Query { partition, engine, life, question }, context);
+            let boot = context.boot;
+            partitions.ask(&Query { partition, engine, boot, question }, context);
         }
     }
 
@@ -155,12 +155,12 @@ impl Questions {
         &mut self,
         partition: PartitionId,
         number: u64,
-        [sent, received, answered]: [u64; 3],
+        [sent, received, replied]: [u64; 3],
     ) {
         let series = self.series.get(&partition).filter(|series| series.number == number);
         let Some(series) = series else { return };
-        // The answers that the leader has sent before are here.
-        if sent != received || answered != series.answered {
+        // The replies that the leader has sent before are here.
+        if sent != received || replied != series.replied {
             self.lost.insert(partition);
         } else if series.open.is_empty() && series.sent == sent {
             self.series.remove(&partition);
@@ -172,7 +172,7 @@ impl Series {
     fn next(last: &mut u64, leader: Option<NodeId>) -> Self {
         *last += 1;
         let open = BTreeSet::new();
-        Self { number: *last, leader, open, sent: 0, answered: 0, last_answer: 0 }
+        Self { number: *last, leader, open, sent: 0, replied: 0, last_reply: 0 }
     }
 
     fn next_place(&mut self) -> Place {
@@ -204,14 +204,14 @@ mod tests {
         }
         assert_eq!(compare(&mut questions, 1, [3, 3, 0]), [].into());
         let first = Place { series: 1, place: 1 };
-        assert!(questions.answer(PARTITION, first, 2));
-        assert!(!questions.answer(PARTITION, first, 1), "the answer comes twice");
+        assert!(questions.reply(PARTITION, first, 2));
+        assert!(!questions.reply(PARTITION, first, 1), "the answer comes twice");
         assert_eq!(compare(&mut questions, 1, [3, 2, 0]), [1, 3].into(), "a question was lost");
         assert_eq!(compare(&mut questions, 1, [3, 2, 0]), [].into(), "they were asked again");
         for command in [1, 3] {
             assert_eq!(questions.open(PARTITION, LEADER, command, now).series, 2);
         }
-        assert!(!questions.answer(PARTITION, first, 1), "the answer is late");
+        assert!(!questions.reply(PARTITION, first, 1), "the answer is late");
         assert_eq!(compare(&mut questions, 2, [2, 2, 1]), [1, 3].into(), "an answer was lost");
     }
 

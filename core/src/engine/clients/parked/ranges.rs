@@ -14,9 +14,9 @@ use alloc::vec::Vec;
 use crate::command::{KEYRANGE_STEP, Merge, RangeQuery, each_reply};
 use crate::context::Context;
 use crate::engine::clients::Asked;
-use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::{Router, partitioning_for, refuses_copies};
 use crate::engine::partitions::Partitions;
+use crate::engine::reshard::Resharding;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::placement::Partitioning;
@@ -82,7 +82,7 @@ impl Ranges {
         } else {
             WIDTH
         };
-        context.sessions.room.take(query.memory());
+        context.sessions.headroom.take(query.memory());
         context.sessions.park(ticket, Parked::Range);
         let scan = Scan {
             ticket,
@@ -137,7 +137,7 @@ impl Ranges {
     }
 
     /// The number of queries in consensus keyspaces that have no step on its way.
-    pub(in crate::engine::clients) fn resting(&self) -> usize {
+    pub(in crate::engine) fn resting(&self) -> usize {
         self.open.values().filter(|it| it.in_flight == 0 && it.agreed.eventual.is_none()).count()
     }
 
@@ -206,10 +206,10 @@ impl Scan {
             self.cursors.extend(next.map(|place| Cursor { place, ..cursor }));
         }
         // A page that is too large ends the query, and becomes an error.
-        let most = context.config.limits.result_bytes;
-        (self.cursors.is_empty() || self.query.page_bytes() > most).then(|| {
+        let max = context.config.limits.result_bytes;
+        (self.cursors.is_empty() || self.query.page_bytes() > max).then(|| {
             let mut bytes = Vec::new();
-            Reply::new(&mut bytes, PROTO).within(most).bounded(|reply| self.query.put(reply));
+            Reply::new(&mut bytes, PROTO).within(max).bounded(|reply| self.query.put(reply));
             bytes
         })
     }

@@ -39,7 +39,7 @@ impl Savers {
         saves.begun + 1
     }
 
-    /// SAVE, or SHUTDOWN if it `stops`. Later commands of the client wait for the answer.
+    /// SAVE, or SHUTDOWN if it `stops`. Later commands of the client wait for the reply.
     pub(in crate::engine::clients) fn wait(
         &mut self,
         &Asked { ticket, proto, .. }: &Asked<'_>,

@@ -39,7 +39,7 @@ struct Page {
 }
 
 impl Scans {
-    /// Parks a SCAN ahead of its first step, if it may need more. The doors of the node share
+    /// Parks a SCAN ahead of its first step, if it may need more. The listeners of the node share
     /// their connections, which must not wait.
     pub(in crate::engine::clients) fn begin(
         &mut self,
@@ -56,7 +56,7 @@ impl Scans {
         {
             let command = StoredCommand::new(asked);
             let until = context.now.mono.plus(LONGEST);
-            context.sessions.room.take(command.memory());
+            context.sessions.headroom.take(command.memory());
             context.sessions.park(ticket, Parked::Scan);
             let page =
                 Page { command, wanted, until, cursor: Vec::new(), count: 0, names: Vec::new() };
@@ -79,8 +79,8 @@ impl Scans {
         let now = context.now.mono;
         let fits = page.names.len() + step.len() <= context.config.limits.result_bytes;
         let is_added = fits && page.add(step, longest_step(context)).is_some();
-        let has_room = page.has_room() && !context.books.heap().is_critical();
-        if is_added && has_room && now < page.until && !parts.resharding.is_paused(now) {
+        let has_headroom = page.has_headroom() && !context.accounts.heap().is_critical();
+        if is_added && has_headroom && now < page.until && !parts.resharding.is_paused(now) {
             context.sessions.park(ticket, Parked::Scan);
             page.with_next_step(|asked| parts.router.route(asked, partitions, context));
             self.0.insert(client, page);
@@ -124,7 +124,7 @@ impl Page {
         Some(())
     }
 
-    fn has_room(&self) -> bool {
+    fn has_headroom(&self) -> bool {
         self.wanted > 0 && self.cursor != b"0"
     }
 

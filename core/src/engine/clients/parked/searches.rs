@@ -21,11 +21,11 @@ use crate::command::{
 };
 use crate::context::Context;
 use crate::engine::clients::parked::cursors::Cursors;
-use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::route::router::{Router, refuses_copies};
-use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, StoredCommand};
 use crate::engine::partitions::Partitions;
+use crate::engine::reshard::Resharding;
+use crate::engine::users::Users;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::{Agreed, Manner};
 use crate::resp::{ArgsBuffer, Reply};
@@ -39,7 +39,7 @@ use crate::time::{Instant, Span};
 const FIRST_PAUSE: Span = Span::millis(1);
 const LONGEST_PAUSE: Span = Span::millis(64);
 /// A query goes to the coordinator after this many rankings with a conflict.
-const MOST_CONFLICTS: u32 = 4;
+const MAX_CONFLICTS: u32 = 4;
 /// The rounds that begin in one turn. Each step here may take a part of a turn.
 const ROUNDS_A_TURN: usize = 4;
 
@@ -109,7 +109,7 @@ impl Searches {
             Err(error) => return context.reply_bytes(ticket, &error),
         };
         let command = StoredCommand::new(asked);
-        context.sessions.room.take(command.memory());
+        context.sessions.headroom.take(command.memory());
         context.sessions.park(ticket, Parked::Search);
         let search = Search {
             command,
@@ -181,7 +181,7 @@ impl Searches {
         let mut search = self.open.remove(&client).expect("it was parked here");
         let ticket = search.command.ticket;
         let reply = match search.take(replies, (users, &mut self.horizons), context) {
-            Next::Round if search.conflicts == MOST_CONFLICTS => return Some(search.command),
+            Next::Round if search.conflicts == MAX_CONFLICTS => return Some(search.command),
             Next::Round => None,
             Next::Slow | Next::Busy if search.is_abandoned(context) => {
                 Some(search.failure(ABANDONED.to_vec()))
@@ -206,7 +206,7 @@ impl Searches {
             let mut buffer = ArgsBuffer::default();
             self.cursors.deliver(&search.command.asked(&mut buffer), &reply, users, context);
         } else {
-            context.sessions.room.take(search.inquiry.memory());
+            context.sessions.headroom.take(search.inquiry.memory());
             context.sessions.park(ticket, Parked::Search);
             self.open.insert(client, search);
         }
@@ -225,7 +225,7 @@ impl Searches {
     }
 
     /// The number of commands that have no round on its way.
-    pub(in crate::engine::clients) fn resting(&self) -> usize {
+    pub(in crate::engine) fn resting(&self) -> usize {
         self.open.values().filter(|search| !search.is_asking).count()
     }
 
@@ -318,14 +318,15 @@ impl Search {
         self.inquiry = inquiry.expect("its arguments were checked");
     }
 
-    /// Begins again after a pause. Returns the error of `give_up` once its patience is over.
+    /// Begins again after a pause. Returns the error of `give_up` once its request timeout is over.
     fn pause(
         &mut self,
         context: &Context<'_>,
         give_up: impl FnOnce(&mut Reply<'_>),
     ) -> Option<Vec<u8>> {
         let now = context.now.mono;
-        if now.since(*self.paused_since.get_or_insert(now)) >= context.config.timing.patience {
+        if now.since(*self.paused_since.get_or_insert(now)) >= context.config.timing.request_timeout
+        {
             let mut error = Vec::new();
             give_up(&mut Reply::new(&mut error, self.command.proto));
             return Some(self.failure(error));
@@ -372,9 +373,9 @@ fn inquiry_of(
     is_restricted: bool,
     context: &Context<'_>,
 ) -> Result<Inquiry, Vec<u8>> {
-    let most = context.config.limits.result_bytes;
+    let max = context.config.limits.result_bytes;
     let mut inquiry =
-        Inquiry::begin(asked.spec, &asked.args, *context.partitioning, asked.proto, most)?;
+        Inquiry::begin(asked.spec, &asked.args, *context.partitioning, asked.proto, max)?;
     inquiry.merge_within((context.config.limits.steps as u64).saturating_mul(SEARCH_STEPS_AN_ITEM));
     if is_restricted {
         inquiry.identify_first();

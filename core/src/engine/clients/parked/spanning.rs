@@ -29,7 +29,7 @@ struct Job {
     ticket: Ticket,
     keyspace: Keyspace,
     agreed: Agreed,
-    /// `None` once the next answer is its reply.
+    /// `None` once the next reply is its reply.
     command: Option<Spanning>,
     /// The commands of its stage that wait, and the replies to the others.
     unsent: Vec<Vec<u8>>,
@@ -75,7 +75,7 @@ impl Spans {
             has_written: false,
             bytes: args.encoded_len(),
         };
-        context.sessions.room.take(job.bytes);
+        context.sessions.headroom.take(job.bytes);
         match job.advance(router, partitions, context) {
             Some(reply) => context.reply_bytes(ticket, &reply),
             None => _ = self.open.insert(ticket.client, job),
@@ -86,13 +86,14 @@ impl Spans {
     pub(super) fn take(
         &mut self,
         ticket: Ticket,
-        answer: &[u8],
+        response: &[u8],
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
         let job = self.open.get_mut(&ticket.client).expect("it was parked here");
-        let reply = job.take(answer, context).or_else(|| job.advance(router, partitions, context));
+        let reply =
+            job.take(response, context).or_else(|| job.advance(router, partitions, context));
         if let Some(reply) = reply {
             context.reply_bytes(job.ticket, &reply);
             self.open.remove(&ticket.client);
@@ -106,20 +107,20 @@ impl Spans {
 
 impl Job {
     /// Takes the replies to the commands on their way. Returns its own reply if they end it.
-    fn take(&mut self, answer: &[u8], context: &Context<'_>) -> Option<Vec<u8>> {
+    fn take(&mut self, response: &[u8], context: &Context<'_>) -> Option<Vec<u8>> {
         if self.command.is_none() {
-            return Some(answer.to_vec());
+            return Some(response.to_vec());
         }
-        if each_reply(answer).any(|reply| reply == LOST) {
+        if each_reply(response).any(|reply| reply == LOST) {
             return Some(LOST.to_vec());
         }
-        self.has_written |= self.is_writing && each_reply(answer).any(|it| !it.starts_with(b"-"));
-        if let Some(error) = each_reply(answer).find_map(|reply| reply.strip_prefix(b"-")) {
+        self.has_written |= self.is_writing && each_reply(response).any(|it| !it.starts_with(b"-"));
+        if let Some(error) = each_reply(response).find_map(|reply| reply.strip_prefix(b"-")) {
             let code = if self.has_written { PARTIAL } else { b"" };
             return Some([&b"-"[..], code, error].concat());
         }
-        self.bytes += answer.len();
-        self.replies.extend_from_slice(answer);
+        self.bytes += response.len();
+        self.replies.extend_from_slice(response);
         let is_too_large = self.replies.len() > context.config.limits.result_bytes;
         (is_too_large && !self.has_written).then(Spanning::too_large)
     }
@@ -175,7 +176,7 @@ impl Job {
             context.counts.long += 1;
             context.out.work.push(Work::new(move || {
                 let bytes = command.read(usize::MAX).expect("it has no limit of steps");
-                Done::Answer { ticket, bytes }
+                Done::ForwardReply { ticket, bytes }
             }));
         }
         reply

@@ -22,12 +22,12 @@ use crate::time::{Instant, Span, WallTime};
 
 /// How long a leader may wait for more replicas before it answers.
 const HOLD: Span = Span::millis(200);
-const LEAST_HOLD: Span = Span::millis(1);
-/// After this time an answer is lost, and the engine asks again.
+const MIN_HOLD: Span = Span::millis(1);
+/// After this time a reply is lost, and the engine asks again.
 const LOST_AFTER: Span = Span::millis(400);
 
 /// Decades, which still fit the clock.
-const MOST_TIMEOUT_MS: u64 = 1 << 40;
+const MAX_TIMEOUT_MS: u64 = 1 << 40;
 /// Counts leave out the first copy, so this one says that not even that is confirmed.
 const NO_COPY: i64 = -1;
 
@@ -72,7 +72,7 @@ impl Written {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Waits {
     counting: Vec<Wait>,
-    /// Those for writes of level `all` that have no answer yet.
+    /// Those for writes of level `all` that have no reply yet.
     unanswered: Vec<Wait>,
     former: FormerWriters,
     /// When one of them needs a turn.
@@ -95,7 +95,7 @@ impl Waits {
     }
 
     /// The writes may be in any of the new partitions now.
-    pub(in crate::engine::clients) fn switch(&mut self, context: &Context<'_>) {
+    pub(in crate::engine) fn switch(&mut self, context: &Context<'_>) {
         let part = |partition| Written::new(partition, context.now.mono);
         for wait in self.counting.iter_mut().chain(&mut self.unanswered) {
             let before = wait.written.len();
@@ -208,7 +208,7 @@ impl Waits {
     }
 
     /// Begins to count voters for the writes that were answered in this turn.
-    pub(in crate::engine) fn notice_answers(&mut self, context: &mut Context<'_>) {
+    pub(in crate::engine) fn notice_replies(&mut self, context: &mut Context<'_>) {
         if self.unanswered.is_empty() {
             return;
         }
@@ -217,7 +217,7 @@ impl Waits {
             match context.sessions.next_has_run(wait.ticket) {
                 None => self.unanswered.push(wait),
                 Some(true) if !wait.written.is_empty() => {
-                    let until = Some(context.now.mono.plus(context.config.timing.patience));
+                    let until = Some(context.now.mono.plus(context.config.timing.request_timeout));
                     self.counting.push(Wait { until, ..wait });
                     self.due = Some(context.now.mono);
                 }
@@ -245,7 +245,7 @@ impl Waits {
         let has_lost_writer = state.has_lost_writer;
         let part = |partition| Written::new(partition, now);
         let written: Vec<Written> = state.written.iter().map(part).collect();
-        let until = (timeout > 0).then(|| now.plus(Span::millis(timeout.min(MOST_TIMEOUT_MS))));
+        let until = (timeout > 0).then(|| now.plus(Span::millis(timeout.min(MAX_TIMEOUT_MS))));
         let of_former = NO_COPY;
         let mut wait =
             Wait { ticket, aof, proto, wanted, written, of_former, until, is_behind: true };
@@ -295,7 +295,7 @@ impl Waits {
         true
     }
 
-    /// Takes the answer of a leader.
+    /// Takes the reply of a leader.
     pub(in crate::engine::clients) fn take(
         &mut self,
         ticket: Ticket,
@@ -305,7 +305,7 @@ impl Waits {
     ) {
         let Some(at) = self.counting.iter().position(|wait| wait.asks_with(ticket)) else { return };
         let wait = &mut self.counting[at];
-        // Without a writer, an eventual partition gives this answer at once, and would again.
+        // Without a writer, an eventual partition gives this reply at once, and would again.
         let is_whole = context.ring.is_eventual(partition)
             && reached >= i64::from(context.ring.row(partition).target.len() as u32) - 1;
         for written in wait.written.iter_mut().filter(|written| written.partition == partition) {
@@ -318,7 +318,7 @@ impl Waits {
         if wait.reached(context) >= wait.wanted {
             self.counting.swap_remove(at).end_with_count(context);
         }
-        // The answer has freed a place at the leader.
+        // The reply has freed a place at the leader.
         let mut all = self.counting.iter_mut().flat_map(|wait| &mut wait.written);
         if let Some(next) = all.find(|it| it.is_refused && it.partition == partition) {
             next.ask_at = context.now.mono;
@@ -377,7 +377,7 @@ impl Waits {
     fn confirm(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let engine = context.config.engine;
-        let life = context.life;
+        let boot = context.boot;
         if context.ring.pause().is_some() {
             context.sessions.unconfirmed.hurry(None, now);
         }
@@ -386,7 +386,7 @@ impl Waits {
                 self.settle(partition, (term, index), Index(0), context);
             } else {
                 let question = Question::Kept { term, index };
-                partitions.ask(&Query { partition, engine, life, question }, context);
+                partitions.ask(&Query { partition, engine, boot, question }, context);
             }
         }
     }
@@ -416,7 +416,7 @@ impl Waits {
                 let next = self.former.ask(wait.ticket.client, partitions, context);
                 self.due = self.due.into_iter().chain(next).min();
             }
-            // No answer says that a node with a copy has returned.
+            // No reply says that a node with a copy has returned.
             let next = wait.ask(partitions, context).or(Some(now.plus(HOLD)));
             self.due = self.due.into_iter().chain(next).chain(wait.until).min();
             self.counting.push(wait);
@@ -463,7 +463,7 @@ fn parse(asked: &Asked<'_>, aof: Option<bool>, now: WallTime) -> Result<(i64, u6
 }
 
 impl Wait {
-    /// Whether it holds back the answer to a write of level `all`.
+    /// Whether it holds back the reply to a write of level `all`.
     fn is_for_all(&self) -> bool {
         self.wanted == Question::ALL_VOTERS
     }
@@ -497,7 +497,7 @@ impl Wait {
             if self.is_for_all() {
                 return written.reached;
             }
-            // A node may have died since the answer.
+            // A node may have died since the reply.
             let row = context.ring.row(written.partition);
             let running = row.nodes().filter(|node| context.counts_for_wait(*node)).count();
             written.reached.min(i64::from(running.saturating_sub(1) as u32))
@@ -525,18 +525,18 @@ impl Wait {
             return None;
         }
         // A count below the wanted one comes at the end of the hold, before the timeout.
-        let half = |until: Instant| Span(until.since(now).0 / 2).clamp(LEAST_HOLD, HOLD);
+        let half = |until: Instant| Span(until.since(now).0 / 2).clamp(MIN_HOLD, HOLD);
         let hold = self.until.map_or(HOLD, half);
-        let hold = if self.is_for_all() { context.config.timing.patience } else { hold };
+        let hold = if self.is_for_all() { context.config.timing.request_timeout } else { hold };
         let engine = context.config.engine;
-        let life = context.life;
+        let boot = context.boot;
         let missing = self.written.iter_mut().filter(|written| written.reached < wanted);
         let mut next = None;
         for written in missing {
             if written.ask_at <= now {
                 let question = Question::Replicas { ticket, wanted, hold };
                 let partition = written.partition;
-                partitions.ask(&Query { partition, engine, life, question }, context);
+                partitions.ask(&Query { partition, engine, boot, question }, context);
                 written.ask_at = now.plus(LOST_AFTER);
                 written.is_refused = false;
             }
@@ -547,7 +547,7 @@ impl Wait {
 
     fn end_with_count(&self, context: &mut Context<'_>) {
         if self.is_for_all() && self.reached(context) < self.wanted {
-            // The write is applied, so neither its answer nor a refusal would be true.
+            // The write is applied, so neither its reply nor a refusal would be true.
             context.sessions.discard_next(self.ticket);
             let silent = self.silent_voter(context);
             return context.reply(self.ticket, self.proto, |reply| match silent {

@@ -14,7 +14,7 @@ use crate::bytes::Malformed;
 use crate::command::{Party, Update};
 use crate::context::Context;
 use crate::context::read_queue::is_swamped;
-use crate::ids::{EngineId, Life, NodeId};
+use crate::ids::{Boot, EngineId, NodeId};
 use crate::message::{self, AudienceReport, Memo, Message};
 
 /// The reports that an engine has sent and taken.
@@ -28,7 +28,7 @@ pub(in crate::engine) struct AudienceReports {
 /// The last report of a node that counts here.
 #[derive(Debug)]
 struct Taken {
-    life: Life,
+    boot: Boot,
     number: u64,
     /// Whether the node was asked since the last heartbeat.
     is_asked: bool,
@@ -55,7 +55,7 @@ impl AudienceReports {
         self.taken.retain(|&node, taken| {
             taken.is_asked = false;
             let stays =
-                context.peers.peer(node).is_some_and(|it| it.alive && it.life == taken.life);
+                context.peers.peer(node).is_some_and(|it| it.alive && it.boot == taken.boot);
             if !stays {
                 context.sessions.channels.audience.forget(Party::Node(node));
             }
@@ -70,12 +70,12 @@ impl AudienceReports {
     pub(in crate::engine) fn take(
         &mut self,
         from: NodeId,
-        AudienceReport { life, after, number, update }: AudienceReport<'_>,
+        AudienceReport { boot, after, number, update }: AudienceReport<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         let update = Update::decode(update)?;
-        let taken = self.taken.entry(from).or_insert(Taken { life, number: 0, is_asked: false });
-        if life != taken.life || number <= taken.number {
+        let taken = self.taken.entry(from).or_insert(Taken { boot, number: 0, is_asked: false });
+        if boot != taken.boot || number <= taken.number {
             return Ok(());
         }
         if update.is_whole || after == taken.number {
@@ -88,12 +88,12 @@ impl AudienceReports {
     }
 
     /// Sends all counts to a node that has missed a report.
-    pub(in crate::engine) fn answer(&mut self, to: NodeId, context: &mut Context<'_>) {
+    pub(in crate::engine) fn reply(&mut self, to: NodeId, context: &mut Context<'_>) {
         // The counts must be those of the last report.
         self.send_changes(context);
         if !is_swamped(to, context) {
             let update = &context.sessions.channels.audience.all_local();
-            let report = AudienceReport { life: context.life, after: 0, number: self.sent, update };
+            let report = AudienceReport { boot: context.boot, after: 0, number: self.sent, update };
             context.send_in_order(to, &Message::Audience(report), update.len());
         }
     }
@@ -106,7 +106,7 @@ impl AudienceReports {
         if context.sessions.channels.audience.has_local() {
             ring.nodes().for_each(|node| context.need(node));
         }
-        let report = AudienceReport { life: context.life, after, number: self.sent, update };
+        let report = AudienceReport { boot: context.boot, after, number: self.sent, update };
         let peers = context.peers.peers().iter().filter(|it| it.alive && it.contact.is_open());
         for node in peers.map(|peer| peer.node).collect::<Vec<_>>() {
             if ring.member(node).is_some() && !is_swamped(node, context) {

@@ -1,5 +1,5 @@
 //! SUBSCRIBE, UNSUBSCRIBE and their relatives. The engine stores the subscriptions of its clients.
-//! The partition of each channel gets the number of its subscribers. A client gets its answer once
+//! The partition of each channel gets the number of its subscribers. A client gets its reply once
 //! the leaders of these partitions have counted it.
 
 use alloc::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::message::{Agreed, Ticket};
 use crate::placement::Partitioning;
 use crate::resp::{ArgsBuffer, Proto, Reply};
 
-/// A ticket without a client: the partitions send no answer.
+/// A ticket without a client: the partitions send no reply.
 const NOBODY: Ticket = Ticket { client: ClientId(0), generation: 0, sequence: 0, part: 0 };
 
 /// Numbers of subscribers, each with the name of its channel or pattern.
@@ -101,21 +101,21 @@ impl Clients {
         }
     }
 
-    /// Reports all subscribers of this engine to new partitions. Returns how many answers come.
-    pub(in crate::engine::clients) fn count_all_subscribers(
+    /// Reports all subscribers of this engine to new partitions. Returns how many replies come.
+    pub(in crate::engine) fn count_all_subscribers(
         &self,
         ticket: Ticket,
         to: &Partitioning,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> usize {
-        let mut answers = 0;
+        let mut replies = 0;
         for kind in ChannelKind::ALL {
             let counts = count(kind, &context.sessions.channels.subscribed(kind), to, context);
-            answers += counts.len();
+            replies += counts.len();
             self.tell_partitions(ticket, kind, counts, partitions, context);
         }
-        answers
+        replies
     }
 
     /// Keeps those numbers up to date during a resharding.
@@ -181,7 +181,7 @@ pub(in crate::engine::clients) fn count_subscribers(
         let sum = listeners.engines.set(kind, name, engine, u32::from_le_bytes(count));
         sums.push((sum.to_le_bytes(), name));
     }
-    let number = listeners.number(context.life).to_le_bytes();
+    let number = listeners.number(context.boot).to_le_bytes();
     let mut words: Vec<&[u8]> = alloc::vec![request.spec.name.as_bytes(), &number];
     words.extend(sums.iter().flat_map(|(sum, name)| [sum.as_slice(), name]));
     let mut buffer = ArgsBuffer::default();
@@ -191,7 +191,7 @@ pub(in crate::engine::clients) fn count_subscribers(
 }
 
 /// Closes the subscribers whose user has lost the right to one of their channels.
-pub(in crate::engine::clients) fn close_unentitled(
+pub(in crate::engine) fn close_unentitled(
     context: &mut Context<'_>,
     users: &crate::command::access::Users,
 ) {
@@ -209,7 +209,7 @@ fn names_of(client: ClientId, kind: ChannelKind, context: &Context<'_>) -> Vec<V
     client.flat_map(|client| client.connection.subscriptions.of(kind).keys().cloned()).collect()
 }
 
-/// The number of subscriptions that the answer shows. Shard channels are counted separately.
+/// The number of subscriptions that the reply shows. Shard channels are counted separately.
 fn subscriptions(client: ClientId, kind: ChannelKind, context: &Context<'_>) -> usize {
     let Some(client) = context.sessions.client(client) else { return 0 };
     let subscribed = |kind| client.connection.subscribed(kind);

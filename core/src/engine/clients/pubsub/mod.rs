@@ -6,6 +6,6 @@
 //! * `owed`: the messages that an engine has yet to send for scripts and transactions.
 
 pub(super) mod audience;
-pub(super) mod channels;
+pub(in crate::engine) mod channels;
 mod owed;
 pub(super) mod publishers;

@@ -61,15 +61,15 @@ impl Outgoing {
         size_of::<Self>() + self.command.memory() + self.script_reply.as_ref().map_or(0, Vec::len)
     }
 
-    fn finish(self, answer: &[u8], context: &mut Context<'_>) {
-        if self.is_of_script && !answer.starts_with(b":") && !answer.starts_with(b"-ERR") {
+    fn finish(self, response: &[u8], context: &mut Context<'_>) {
+        if self.is_of_script && !response.starts_with(b":") && !response.starts_with(b"-ERR") {
             lose_events(context);
         }
         match self.script_reply {
             Some(reply) => context.reply_bytes(self.command.ticket, &reply),
             None if self.is_of_script => {}
-            None if answer.is_empty() => context.sessions.lose(self.command.ticket, context.out),
-            None => context.reply_bytes(self.command.ticket, answer),
+            None if response.is_empty() => context.sessions.lose(self.command.ticket, context.out),
+            None => context.reply_bytes(self.command.ticket, response),
         }
     }
 }
@@ -96,7 +96,7 @@ impl Publishers {
             self.has_owed = true;
             self.expect_messages(context);
         }
-        context.sessions.room.take(message.memory());
+        context.sessions.headroom.take(message.memory());
         self.last += 1;
         let new =
             || Queue { partition: message.partition(context), open: 0, unsent: <_>::default() };
@@ -135,7 +135,7 @@ impl Publishers {
     /// Takes the reply to the message with this number.
     pub(in crate::engine::clients) fn take_reply(
         &mut self,
-        (number, answer): (u64, &[u8]),
+        (number, reply): (u64, &[u8]),
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
@@ -144,17 +144,17 @@ impl Publishers {
         let publisher = publisher_of(message.command.ticket);
         let queue = self.queues.get_mut(&publisher).expect("it counts its open messages");
         queue.open -= 1;
-        let is_sealed = answer.get(1..).is_some_and(|it| it.starts_with(SEALED.as_bytes()));
+        let is_sealed = reply.get(1..).is_some_and(|it| it.starts_with(SEALED.as_bytes()));
         if is_sealed && !context.partitioning.has(queue.partition) {
             queue.unsent.insert(number, message);
         } else {
-            message.finish(answer, context);
+            message.finish(reply, context);
         }
-        if queue.open == 0 && !is_sealed && answer.starts_with(b"-CLUSTERDOWN") {
+        if queue.open == 0 && !is_sealed && reply.starts_with(b"-CLUSTERDOWN") {
             // Otherwise a pipeline would wait for the same missing leader again and again.
             let is_doomed = |_: &u64, it: &mut Outgoing| it.partition(context) == queue.partition;
             for (_, message) in queue.unsent.extract_if(.., is_doomed).collect::<Vec<_>>() {
-                message.finish(answer, context);
+                message.finish(reply, context);
             }
         }
         self.send(publisher, router, partitions, context);
@@ -181,15 +181,15 @@ impl Clients {
         self.publishers.send(publisher_of(asked.ticket), &self.router, partitions, context);
     }
 
-    /// Takes an answer that ends with the report of its scripts.
+    /// Takes a reply that ends with the report of its scripts.
     pub(in crate::engine::clients) fn take_script_report(
         &mut self,
         ticket: Ticket,
-        answer: &[u8],
+        response: &[u8],
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let (reply, items) = ScriptReport::split(answer).expect("only such answers are kept");
+        let (reply, items) = ScriptReport::split(response).expect("only such answers are kept");
         let mut buffer = ArgsBuffer::default();
         let mut messages = Vec::new();
         for item in items {

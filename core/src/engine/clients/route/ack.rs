@@ -1,13 +1,13 @@
 //! Writes with another acknowledgement level than `majority`. See [`Ack`].
 //!
-//! A write of level `all` runs as usual. An empty answer stands before its own, and holds that back
+//! A write of level `all` runs as usual. An empty reply stands before its own, and holds that back
 //! until the leaders have counted all voters, as for WAIT. If a voter fails meanwhile, the write
 //! is applied all the same, and the client gets `PARTIAL`.
 
 use alloc::collections::BTreeSet;
 
 use crate::command::{self, Scope};
-use crate::context::{Context, always_answers_ok};
+use crate::context::{Context, always_replies_ok};
 use crate::engine::clients::parked::across;
 use crate::engine::clients::parked::wait::silent_voter;
 use crate::engine::clients::{Asked, Clients, multi};
@@ -26,7 +26,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        if level == Ack::Local && always_answers_ok(asked.spec, &asked.args) {
+        if level == Ack::Local && always_replies_ok(asked.spec, &asked.args) {
             asked.agreed.manner = Manner::Local;
             multi::client(asked.ticket, context).forget_open_writes();
         } else if level == Ack::All {

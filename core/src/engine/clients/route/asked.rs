@@ -23,18 +23,13 @@ pub(in crate::engine) struct Asked<'a> {
 
 impl<'a> Asked<'a> {
     /// Keeps it before it is sent, so that it can be sent again.
-    pub(in crate::engine::clients) fn keep(
-        &self,
-        words: Words,
-        route: Route,
-        sessions: &mut Sessions,
-    ) {
+    pub(in crate::engine) fn keep(&self, words: Words, route: Route, sessions: &mut Sessions) {
         let Self { spec, keyspace, proto, agreed, ticket, .. } = *self;
         sessions.keep(ticket, Kept { spec, keyspace, proto, agreed, words, route });
     }
 
     /// A command that the engine has made up, in the first keyspace.
-    pub(in crate::engine::clients) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
+    pub(in crate::engine) fn internal(ticket: Ticket, args: Args<'a>) -> Self {
         let spec = command::resolve_sent(&args).expect("engines know it");
         let keyspace = Keyspace(0);
         let proto = Proto::Resp2;
@@ -45,11 +40,11 @@ impl<'a> Asked<'a> {
 
 /// An [`Asked`] that owns its arguments.
 #[derive(Debug)]
-pub(in crate::engine::clients) struct StoredCommand {
-    pub(in crate::engine::clients) spec: &'static Spec,
+pub(in crate::engine) struct StoredCommand {
+    pub(in crate::engine) spec: &'static Spec,
     /// [`Args::put`].
     args: Vec<u8>,
-    pub(in crate::engine::clients) ticket: Ticket,
+    pub(in crate::engine) ticket: Ticket,
     pub(in crate::engine::clients) keyspace: Keyspace,
     pub(in crate::engine::clients) proto: Proto,
     agreed: Agreed,
@@ -79,7 +74,7 @@ impl StoredCommand {
         Asked { spec, args: self.args(buffer), ticket, keyspace, proto, agreed, home: None }
     }
 
-    pub(in crate::engine::clients) fn args<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Args<'a> {
+    pub(in crate::engine) fn args<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Args<'a> {
         buffer.decode(&self.args).expect("it was encoded here")
     }
 

@@ -1,5 +1,5 @@
 //! Commands that need no forwarding. Their client goes to the leader itself (cluster mode), or
-//! accepts slightly old answers (READONLY).
+//! accepts slightly old replies (READONLY).
 //!
 //! Both are hints: otherwise the command is forwarded as for other clients, so a missing leader is
 //! no error. A client is redirected only to a leader that this node hears without a relay. And it
@@ -197,7 +197,7 @@ impl Router {
         let leader = partition.leader().filter(|_| partition.outbox.is_empty());
         let Some(address) = self.elsewhere(leader, context) else { return false };
         context.counts.moved += 1;
-        context.answer(id, request.origin, request.proto, |reply| put_moved(key, address, reply));
+        context.reply_to(id, request.origin, request.proto, |reply| put_moved(key, address, reply));
         true
     }
 
@@ -334,23 +334,23 @@ impl Partitions {
         }
         let now = context.now.mono;
         let timing = &context.config.timing;
-        let most = timing.max_staleness;
+        let max = timing.max_staleness;
         let age = replica.freshness.age(replica.base.applied(), now);
-        // The next answer will be fresher, so the replica asks before this one is too old.
-        let asks = age.is_none_or(|age| age.0 >= most.0 / 2)
-            && replica.freshness.ask(now, Span(timing.resend_every.0 * 2), most);
-        let fresh = age.is_some_and(|age| age <= most);
-        let answered = fresh
+        // The next reply will be fresher, so the replica asks before this one is too old.
+        let asks = age.is_none_or(|age| age.0 >= max.0 / 2)
+            && replica.freshness.ask(now, Span(timing.resend_every.0 * 2), max);
+        let fresh = age.is_some_and(|age| age <= max);
+        let replied = fresh
             && !replica.may_miss_write(request, context)
-            && replica.answer_from_applied(request, context);
-        context.counts.stale_reads += u64::from(answered);
+            && replica.reply_from_applied(request, context);
+        context.counts.stale_reads += u64::from(replied);
         self.touch(id);
         if asks {
             let engine = context.config.engine;
-            let life = context.life;
+            let boot = context.boot;
             let question = Question::LastChange { asked: now };
-            self.ask(&Query { partition: id, engine, life, question }, context);
+            self.ask(&Query { partition: id, engine, boot, question }, context);
         }
-        answered
+        replied
     }
 }

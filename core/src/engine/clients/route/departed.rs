@@ -13,7 +13,7 @@ use crate::message::{self, Message};
 use crate::session::ENGINE;
 
 /// The most reads of a partition that one heartbeat withdraws.
-const MOST: Size = Size::new(4_096, 1);
+const MAX: Size = Size::new(4_096, 1);
 
 /// The clients of this node that have left open reads behind.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ impl Departed {
                 if let Some(client) = departed(origin) {
                     self.clients.insert(*client);
                     ids.extend(
-                        (ids.len() < MOST.within(&context.config.limits))
+                        (ids.len() < MAX.within(&context.config.limits))
                             .then_some(id.to_le_bytes()),
                     );
                 }

@@ -16,4 +16,4 @@ pub(super) mod cluster_mode;
 pub(in crate::engine) mod departed;
 mod pipelines;
 mod queries;
-pub(super) mod router;
+pub(in crate::engine) mod router;

@@ -24,10 +24,10 @@ use crate::ring::Level;
 use crate::session::{Order, Parked, Path, UNKNOWN, Unsent};
 
 /// Beyond this many stretches, or this many commits for them, a run is quicker.
-const MOST_STRETCHES: usize = 4;
-const MOST_COMMITS: usize = 2;
+const MAX_STRETCHES: usize = 4;
+const MAX_COMMITS: usize = 2;
 /// No other client passes an EXEC, and scripts may be slow.
-const MOST_IN_EXEC: usize = 64;
+const MAX_IN_EXEC: usize = 64;
 /// After a refusal, a unit has at most this part of the commands.
 const SHRINKING: usize = 4;
 
@@ -92,11 +92,11 @@ fn first_stretch(needs: &[Need]) -> (Unit, usize) {
     let reads = count(&|need| matches!(need, Need::Read(_)));
     let at_home = count(&|need| home.is_some() && need.home() == home);
     let before_script = needs[..at_home].iter().take_while(|it| !it.is_script()).count();
-    // The answers of the reads in an EXEC share one bound.
+    // The replies of the reads in an EXEC share one bound.
     let in_exec = needs[..at_home].iter().take_while(|it| it.writes()).count();
     match home {
         Some(home) if in_exec > before_script.max(1) => {
-            (Unit::Exec(home), in_exec.min(MOST_IN_EXEC))
+            (Unit::Exec(home), in_exec.min(MAX_IN_EXEC))
         }
         _ if reads > before_script.max(1) => (Unit::Reads, reads),
         _ => (Unit::Ordinary, count(&|need| need == Need::Publish).max(before_script).max(1)),
@@ -115,7 +115,7 @@ fn longest_run(needs: &[Need]) -> usize {
 
 fn has_many_stretches(mut needs: &[Need]) -> bool {
     let mut all_commits = 0;
-    for _ in 0..MOST_STRETCHES {
+    for _ in 0..MAX_STRETCHES {
         if needs.is_empty() {
             break;
         }
@@ -125,7 +125,7 @@ fn has_many_stretches(mut needs: &[Need]) -> bool {
         all_commits += if stretch.iter().any(|need| need.writes()) { commits } else { 0 };
         needs = rest;
     }
-    !needs.is_empty() || all_commits > MOST_COMMITS
+    !needs.is_empty() || all_commits > MAX_COMMITS
 }
 
 /// A node without a replica of partition 0 learns its leader only by asking.
@@ -186,7 +186,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let mut buffer = ArgsBuffer::default();
-        let commands = order.unsent.iter().take(order.most.unwrap_or(usize::MAX));
+        let commands = order.unsent.iter().take(order.max.unwrap_or(usize::MAX));
         let need_of = |it: &Unsent| match self.need_of(it, &order.args(it, &mut buffer), context) {
             Need::Script(_) | Need::Trial if order.roams => Need::Script(None),
             need => need,
@@ -206,10 +206,10 @@ impl Clients {
         }
         let is_late = |home| {
             let vacant = self.router.vacant_since.get(&home).copied().unwrap_or(order.since);
-            context.now.mono.since(vacant.max(order.since)) >= context.config.timing.patience
+            context.now.mono.since(vacant.max(order.since)) >= context.config.timing.request_timeout
         };
         if needs[0].home().is_some_and(|home| !has_leader(home) && is_late(home)) {
-            // Otherwise each command for that partition would wait for its own patience.
+            // Otherwise each command for that partition would wait for its own request timeout.
             let Unsent { ticket, proto, .. } = order.unsent.pop_front().expect("it has a need");
             return context.reply(ticket, proto, |reply| reply.error(NO_LEADER));
         }
@@ -300,13 +300,13 @@ impl Clients {
     pub(in crate::engine::clients) fn take_unit(
         &mut self,
         id: ClientId,
-        answer: &[u8],
+        reply: &[u8],
         context: &mut Context<'_>,
     ) {
         let mut order = context.sessions.take_order(id);
         let sent = core::mem::take(&mut order.sent);
         assert!(sent > 0, "only a unit has a reply");
-        match (Retry::of(answer), decode(answer)) {
+        match (Retry::of(reply), decode(reply)) {
             (Some(Retry::Locked), _) => order.awaits_locks = true,
             (Some(Retry::Across), _) => {
                 order.roams = true;
@@ -321,10 +321,10 @@ impl Clients {
                 order.is_interrupted = replies.len() < on_keys;
                 give_replies(&mut order, sent, each_reply(replies.encoded()), context);
             }
-            _ if answer.starts_with(UNKNOWN) => {
-                give_replies(&mut order, sent, core::iter::repeat(answer), context);
+            _ if reply.starts_with(UNKNOWN) => {
+                give_replies(&mut order, sent, core::iter::repeat(reply), context);
             }
-            _ => order.most = Some((sent / SHRINKING).max(1)),
+            _ => order.max = Some((sent / SHRINKING).max(1)),
         }
         context.sessions.return_order(id, order);
     }

@@ -1,4 +1,4 @@
-//! Sends the queries of this engine to the leaders of partitions. Each answer goes to the part that
+//! Sends the queries of this engine to the leaders of partitions. Each reply goes to the part that
 //! has asked.
 
 use core::hint::cold_path;
@@ -37,7 +37,7 @@ impl Partitions {
         let Some(partition) = self.open(id, context) else { return };
         let leader = match &mut partition.replica {
             Some(replica)
-                if replica.base.raft().leads() || replica.answers_as_follower(&query.question) =>
+                if replica.base.raft().leads() || replica.replies_as_follower(&query.question) =>
             {
                 return self.on_query(me, query, context);
             }
@@ -53,7 +53,7 @@ impl Partitions {
         if node == context.config.node {
             return self.on_query(node, query, context);
         }
-        let query = Query { life: context.life, ..*query };
+        let query = Query { boot: context.boot, ..*query };
         context.send_any_length(node, &Message::Query(query), query.question.payload().len());
     }
 
@@ -72,10 +72,10 @@ impl Partitions {
             return eventual.on_query(from, query, context);
         }
         let Some(replica) = self.replica_mut(id) else {
-            // The partition has moved. Without an answer, the sender would ask here for ever.
+            // The partition has moved. Without a reply, the sender would ask here for ever.
             let finding =
                 Finding::NotLeader { question: query.question, term: Term(0), leader: None };
-            context.answer_query(from, &query.reply(finding));
+            context.reply_to_query(from, &query.reply(finding));
             return;
         };
         replica.on_query(from, query, context);
@@ -85,15 +85,15 @@ impl Partitions {
         }
     }
 
-    /// Takes the answer to a query from another node.
+    /// Takes the reply to a query from another node.
     pub(in crate::engine) fn on_query_reply(
         &mut self,
         from: NodeId,
         reply: &QueryReply<'_>,
         context: &mut Context<'_>,
     ) {
-        let QueryReply { partition: id, engine, life, finding } = *reply;
-        if life != context.life {
+        let QueryReply { partition: id, engine, boot, finding } = *reply;
+        if boot != context.boot {
             return;
         }
         if let Finding::Forwarded { attempt, id: command, term, version } = finding {
@@ -105,10 +105,10 @@ impl Partitions {
                 };
             let finding = Finding::Written { ticket, term, version };
             let reply = QueryReply { engine, finding, ..*reply };
-            return context.answer_query(context.config.node, &reply);
+            return context.reply_to_query(context.config.node, &reply);
         }
         let Finding::NotLeader { question, term, leader } = finding else {
-            return context.answer_query(context.config.node, reply);
+            return context.reply_to_query(context.config.node, reply);
         };
         let leader = leader.map(|leader| (leader, term));
         // A replica here learns of new leaders by itself.
@@ -116,18 +116,18 @@ impl Partitions {
             it.replica.as_ref().is_none_or(|replica| !replica.base.learns_leader(context))
         });
         if partition.is_some_and(|partition| partition.outbox.redirect(from, leader, context)) {
-            self.ask(&Query { partition: id, engine, life, question }, context);
+            self.ask(&Query { partition: id, engine, boot, question }, context);
             // The other engines of this node learn of the leader.
             self.touch(id);
         } else if matches!(question, Question::Replicas { .. }) {
-            context.answer_query(context.config.node, reply);
+            context.reply_to_query(context.config.node, reply);
         }
     }
 }
 
 impl Clients {
-    /// Gives the answers in the inbox to the parts that have asked.
-    pub(in crate::engine) fn take_answers(
+    /// Gives the replies in the inbox to the parts that have asked.
+    pub(in crate::engine) fn take_replies(
         &mut self,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
@@ -159,13 +159,13 @@ impl Clients {
                     self.parked.waits.settle(reply.partition, (term, index), kept, context);
                 }
                 Finding::Elements { series, place, number } => {
-                    let answer = Place { series, place };
-                    self.parked.blocked.take(reply.partition, answer, number);
+                    let response = Place { series, place };
+                    self.parked.blocked.take(reply.partition, response, number);
                 }
                 Finding::Queued { number, rank } => self.parked.blocked.note_rank(number, rank),
-                Finding::Received { series, sent, received, answered } => {
+                Finding::Received { series, sent, received, replied } => {
                     let id = reply.partition;
-                    let numbers = [sent, received, answered];
+                    let numbers = [sent, received, replied];
                     self.parked.blocked.questions.compared(id, series, numbers);
                 }
                 Finding::Changes(changed) => {
@@ -175,7 +175,7 @@ impl Clients {
                 Finding::Written { ticket, term, version } => {
                     self.tracking.note_author(reply.partition, ticket, (term, version), context);
                 }
-                Finding::Backup(answer) => self.backups.take(reply.partition, &answer, context),
+                Finding::Backup(response) => self.backups.take(reply.partition, &response, context),
                 Finding::Transaction(report) => {
                     self.transactions.take(reply.partition, report, context.now.mono);
                 }
@@ -194,7 +194,7 @@ impl Clients {
     }
 
     /// Takes a query from another engine of this node. While no leader can be asked for the users,
-    /// the answer is the copy of this engine.
+    /// the reply is the copy of this engine.
     pub(in crate::engine) fn on_query(
         &self,
         query: &Query<'_>,

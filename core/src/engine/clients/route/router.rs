@@ -75,7 +75,7 @@ impl Router {
                 self.ask_every(asked, merge, partitions, context);
             }
             Scope::RandomKey => self.ask_every(asked, Merge::FirstFound, partitions, context),
-            // A sample tells which keys are large, so a door has to check the rights on them.
+            // A sample tells which keys are large, so a listener has to check the rights on them.
             Scope::Scan
                 if asked.ticket.part != UNCOUNTED_READ && sample_options(&asked.args).is_some() =>
             {
@@ -228,7 +228,7 @@ impl Router {
             gather.bound(context.config.limits.result_bytes, Vec::new());
         }
         // The order may decide which answer counts, so it begins at a random partition.
-        let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
+        let start = context.rng.up_to(ids.len() as u64 - 1) as usize;
         ids.rotate_left(start);
         self.ask_parts(&ids, asked, partitions, context);
     }
@@ -241,7 +241,7 @@ impl Router {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let rule = Merge::Drawn(context.chance.bits());
+        let rule = Merge::Drawn(context.rng.bits());
         let gather = context.sessions.split(asked.ticket, rule, asked.proto, 2 * ids.len(), vec![]);
         if let Some(gather) = gather {
             gather.bound(context.config.limits.result_bytes, Vec::new());
@@ -272,7 +272,7 @@ impl Router {
         context.reply_bytes(done, b"+OK\r\n");
     }
 
-    /// Asks each of these partitions for a part of the answer.
+    /// Asks each of these partitions for a part of the reply.
     fn ask_parts(
         &self,
         ids: &[PartitionId],
@@ -330,7 +330,7 @@ impl Router {
     }
 
     /// Asks one partition, in whichever engine it is.
-    pub(in crate::engine::clients) fn ask(
+    pub(in crate::engine) fn ask(
         &self,
         id: PartitionId,
         asked: &Asked<'_>,
@@ -385,7 +385,7 @@ impl Router {
         context.sessions.note_handed(ticket, bytes);
     }
 
-    /// Passes a command to a partition of this engine, unless its client has agreed to an answer
+    /// Passes a command to a partition of this engine, unless its client has agreed to a reply
     /// without the leader.
     #[inline(always)]
     pub(in crate::engine) fn dispatch(
@@ -433,15 +433,15 @@ pub(in crate::engine::clients) fn refuses_copies(
     context: &mut Context<'_>,
 ) -> bool {
     let args = &asked.args;
-    let most = context.config.limits.result_bytes;
+    let max = context.config.limits.result_bytes;
     // Any cluster takes short commands.
     let refuses = args.encoded_len() > SHORT_BYTES
-        && (args.bytes_len() + args.len() * ARGUMENT_BYTES).saturating_mul(partitions) > most;
+        && (args.bytes_len() + args.len() * ARGUMENT_BYTES).saturating_mul(partitions) > max;
     if refuses {
         context.reply(asked.ticket, asked.proto, |reply| {
             reply.error_format(format_args!(
                 "ERR the arguments would take more than {} in the partitions: send fewer at once",
-                Size(most)
+                Size(max)
             ));
         });
     }
@@ -489,7 +489,7 @@ pub(in crate::engine::clients) fn home_of_only_key(
 }
 
 /// The partition of all keys of a command; `None` without keys. `Err` is the error to reply with.
-pub(in crate::engine::clients) fn partition_of(
+pub(in crate::engine) fn partition_of(
     spec: &Spec,
     args: &Args<'_>,
     keyspace: Keyspace,
@@ -538,7 +538,7 @@ fn is_full(
     let Some(partition) = partitions.get(id) else { return false };
     // A short command is not to wait behind a whole share of long ones.
     let is_crowded =
-        |bytes| bytes > context.sessions.room.portion() && args.bytes_len() > SHORT_BYTES;
+        |bytes| bytes > context.sessions.headroom.portion() && args.bytes_len() > SHORT_BYTES;
     partition.outbox.busy(spec, config)
         || is_crowded(partition.outbox.commands().memory())
         || match &partition.replica {

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::command::Spec;
 use crate::context::Context;
-use crate::engine::clients::scripts::MOST_REMEMBERED;
+use crate::engine::clients::scripts::MAX_REMEMBERED;
 use crate::ids::Keyspace;
 use crate::resp::Args;
 use crate::time::{Instant, Span};
@@ -31,7 +31,7 @@ impl Learned {
     }
 
     pub(super) fn note_write(&mut self, args: &Args<'_>, context: &Context<'_>) {
-        if self.writers.len() == MOST_REMEMBERED.within(&context.config.limits) {
+        if self.writers.len() == MAX_REMEMBERED.within(&context.config.limits) {
             self.writers.clear();
         }
         self.writers.insert(xxh3_64(args.at(1)));
@@ -52,7 +52,7 @@ impl Learned {
         call: (&Spec, Keyspace, &Args<'_>),
         context: &Context<'_>,
     ) {
-        if self.roamers.len() == MOST_REMEMBERED.within(&context.config.limits) {
+        if self.roamers.len() == MAX_REMEMBERED.within(&context.config.limits) {
             self.roamers.clear();
         }
         self.roamers.insert(kind_of(call, context), context.now.mono);

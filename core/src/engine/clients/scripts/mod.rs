@@ -12,21 +12,21 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::budget::Holder;
-use crate::command::{self, Collected, CommandId, Envelope, Guard, MOST_TEXT, Retry, Sha, Spec};
+use crate::command::{self, Collected, CommandId, Envelope, Guard, MAX_TEXT, Retry, Sha, Spec};
 use crate::config::Size;
 use crate::context::{Context, writes};
 use crate::engine::clients::parked::across;
 use crate::engine::clients::route::router::partition_of;
 use crate::engine::clients::scripts::learned::Learned;
-use crate::engine::clients::users::Users;
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
+use crate::engine::users::Users;
+use crate::headroom::Lack;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::Agreed;
 use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
-use crate::room::Lack;
 use crate::session::{Route, Sender, Words};
 use crate::time::{Instant, Span};
 
@@ -34,14 +34,14 @@ const LOAD: CommandId = CommandId::named("script|load");
 const FLUSH: CommandId = CommandId::named("script|flush");
 
 /// Scripts that an engine remembers. Beyond, it forgets all.
-pub(super) const MOST_REMEMBERED: Size = Size::new(10_000, 2);
+pub(super) const MAX_REMEMBERED: Size = Size::new(10_000, 2);
 /// The least time until a text of EVAL is sent to all partitions again: if it seems to be missing,
 /// and otherwise. A partition may have missed it, or may be about to drop it.
 const MISSING_AFTER: Span = Span::millis(1_000);
 const REFRESH_AFTER: Span = Span::millis(60_000);
 
 /// Bytes of the texts whose SHA-1 an engine remembers, with [`TEXT_COST`] more for each.
-const MOST_HASHED: Size = Size::new(256 << 10, 1 << 10);
+const MAX_HASHED: Size = Size::new(256 << 10, 1 << 10);
 const TEXT_COST: usize = 100;
 
 /// What one engine knows of scripts.
@@ -65,15 +65,15 @@ impl Hashed {
         self.texts.get(text).copied().unwrap_or_else(|| Sha::of(text))
     }
 
-    /// The same, and remembers a new text. Beyond `most` bytes, it forgets all others.
-    fn learn(&mut self, text: &[u8], most: usize) -> Sha {
+    /// The same, and remembers a new text. Beyond `max` bytes, it forgets all others.
+    fn learn(&mut self, text: &[u8], max: usize) -> Sha {
         if let Some(&sha) = self.texts.get(text) {
             return sha;
         }
         let sha = Sha::of(text);
         let bytes = text.len() + TEXT_COST;
-        if bytes <= most {
-            if self.bytes + bytes > most {
+        if bytes <= max {
+            if self.bytes + bytes > max {
                 *self = Self::default();
             }
             self.texts.insert(text.to_vec(), sha);
@@ -278,7 +278,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Sha {
-        let sha = self.scripts.hashed.learn(text, MOST_HASHED.within(&context.config.limits));
+        let sha = self.scripts.hashed.learn(text, MAX_HASHED.within(&context.config.limits));
         let now = context.now.mono;
         let spread = &mut self.scripts.spread;
         // All partitions keep the same texts, so any replica here can tell.
@@ -290,8 +290,8 @@ impl Clients {
         let age = spread.get(&sha).map(|at| now.since(*at));
         let is_due =
             age.is_none_or(|age| age >= REFRESH_AFTER || age >= MISSING_AFTER && is_missing());
-        if is_due && text.len() <= MOST_TEXT && !is_congested(partitions, context) {
-            if spread.len() == MOST_REMEMBERED.within(&context.config.limits) {
+        if is_due && text.len() <= MAX_TEXT && !is_congested(partitions, context) {
+            if spread.len() == MAX_REMEMBERED.within(&context.config.limits) {
                 spread.clear();
             }
             spread.insert(sha, now);
@@ -395,7 +395,7 @@ pub(super) fn would_run_in_part(
 /// Whether a node that has to hold the writes of a client to a partition has no room for more.
 fn is_full(id: PartitionId, client: ClientId, context: &Context<'_>) -> bool {
     let Context { ring, config, now, peers, sessions, .. } = context;
-    let lack = |node| peers.rooms.lack(node, now.mono, config.timing.patience);
+    let lack = |node| peers.headrooms.lack(node, now.mono, config.timing.request_timeout);
     let connection = sessions.client(client).map(|it| &it.connection);
     let for_all = connection.is_some_and(|it| context.waits_for_all(it, it.keyspace));
     ring.has(id)
@@ -417,7 +417,7 @@ pub(super) fn only_reads(
 /// waits for its copies, so nothing else would slow their senders down.
 fn is_congested(partitions: &Partitions, context: &Context<'_>) -> bool {
     let waiting = partitions.iter().map(|partition| partition.outbox.commands().memory());
-    waiting.sum::<usize>() > context.books.budget().share(Holder::Scripts)
+    waiting.sum::<usize>() > context.accounts.budget().share(Holder::Scripts)
 }
 
 /// Whether the first argument of a command is the text of a script.
@@ -425,7 +425,7 @@ fn has_text(spec: &Spec) -> bool {
     matches!(spec.name, "eval" | "eval_ro")
 }
 
-/// A command of the engine itself, whose answer does not matter.
+/// A command of the engine itself, whose reply does not matter.
 fn unanswered(args: Args<'_>) -> Asked<'_> {
     Asked::internal(Sender::Unanswered.ticket(0), args)
 }

@@ -17,7 +17,7 @@ use crate::ids::{EngineId, NodeId};
 const SERIAL_BITS: u32 = 39;
 const SERIALS: u64 = 1 << SERIAL_BITS;
 
-const _: () = assert!((NodeId::MOST.0 as u64 + 1) * SERIALS <= 1 << f64::MANTISSA_DIGITS);
+const _: () = assert!((NodeId::MAX.0 as u64 + 1) * SERIALS <= 1 << f64::MANTISSA_DIGITS);
 
 /// Gives the connections of one engine their numbers.
 #[derive(Debug)]
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_number_names_its_node_and_engine_and_fits_a_double() {
-        for node in [NodeId(1), NodeId::MOST] {
+        for node in [NodeId(1), NodeId::MAX] {
             let ids = [0, 1, 2].map(|engine| first(&config(node, engine, "a")));
             assert_eq!(ids, [ids[0], ids[0] + 1, ids[0] + 2]);
             assert_eq!(

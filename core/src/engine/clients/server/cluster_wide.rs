@@ -24,7 +24,7 @@ use crate::resp::{Proto, Value, decode};
 use crate::time::{Instant, Span};
 
 /// The longest wait for a node that seems to run.
-const PATIENCE: Span = Span::millis(2_000);
+const TIMEOUT: Span = Span::millis(2_000);
 /// A node drops its part of a list while its link is swamped, so it is asked again this often.
 const REPEAT_EVERY: Span = Span::millis(500);
 
@@ -101,12 +101,12 @@ impl ClusterWide {
             unasked,
             awaited: BTreeSet::new(),
             missed: BTreeSet::new(),
-            until: context.now.mono.plus(PATIENCE),
+            until: context.now.mono.plus(TIMEOUT),
             repeat_at: is_list.then(|| context.now.mono.plus(REPEAT_EVERY)),
         };
-        context.sessions.room.take(command.memory());
+        context.sessions.headroom.take(command.memory());
         self.last_serial += 1;
-        self.open.insert(Exchange { life: context.life, serial: self.last_serial }, command);
+        self.open.insert(Exchange { boot: context.boot, serial: self.last_serial }, command);
     }
 
     /// Whether another node's kill or unblock should run: it is no copy, and was not overtaken.
@@ -138,7 +138,7 @@ impl ClusterWide {
         }
         command.unasked.remove(&from);
         if is_usable {
-            context.sessions.room.take(bytes.len());
+            context.sessions.headroom.take(bytes.len());
             command.parts.push(bytes.to_vec());
         } else {
             command.missed.insert(from);
@@ -156,7 +156,7 @@ impl ClusterWide {
             command.ask(*exchange, context);
             let waits = command.waits(context);
             if !waits {
-                command.answer(context);
+                command.reply(context);
             }
             waits
         });
@@ -201,10 +201,10 @@ impl OpenCommand {
     }
 
     /// A list leaves out the missed nodes. Otherwise see [`Merge::Reached`].
-    fn answer(&mut self, context: &mut Context<'_>) {
+    fn reply(&mut self, context: &mut Context<'_>) {
         assert!(self.unasked.is_empty() && self.awaited.is_empty(), "a node may still answer");
         let parts: Vec<&[u8]> = self.parts.iter().map(Vec::as_slice).collect();
-        context.answer(NO_PARTITION, self.origin, self.proto, |reply| {
+        context.reply_to(NO_PARTITION, self.origin, self.proto, |reply| {
             if self.is_list {
                 let merged = merge(Merge::Lines, &parts, 0..0, reply);
                 return merged.expect("each part was checked");

@@ -29,7 +29,7 @@ impl Clients {
             uptime: context.now.mono.since(self.begun_at),
             password: server.password.as_deref(),
             clients: context.sessions.count() as u64,
-            most_clients: self.settings.number("maxclients"),
+            max_clients: self.settings.number("maxclients"),
             blocked_clients: (self.parked.blocked_commands() + paused) as u64,
             subscriptions: ChannelKind::ALL
                 .map(|kind| context.sessions.channels.names(kind, context.partitioning)),
@@ -101,8 +101,8 @@ impl Clients {
         let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
         facts.subscribed_clients = subscribed.count() as u64;
         facts.client_counts = self.client_counts(context);
-        facts.room = context.peers.rooms.of(context.config.node).copied();
-        facts.full = context.peers.rooms.full;
+        facts.headroom = context.peers.headrooms.of(context.config.node).copied();
+        facts.full = context.peers.headrooms.full;
         for replica in partitions.with_keys(context.partitioning) {
             facts.partitions += 1;
             facts.memory += replica.base.store.memory() as u64;

@@ -10,7 +10,7 @@ use crate::event::{Event, Flush};
 use crate::ids::ClientId;
 
 /// A turn reports no more flushes than this.
-const MOST: usize = 64;
+const MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(in crate::engine::clients) struct Flushes {
@@ -46,7 +46,7 @@ impl Flushes {
         let connection = &client.connection;
         let mut add = |spec: &'static Spec, keyspace| {
             let reported = context.out.events.iter().filter(|it| matches!(it, Event::Flush(_)));
-            if is_flush(spec) && reported.count() < MOST {
+            if is_flush(spec) && reported.count() < MAX {
                 let user = String::from_utf8_lossy(connection.user()).into_owned();
                 let at = context.now.wall;
                 let address = connection.address_or_unknown().into();

@@ -17,5 +17,5 @@ pub(in crate::engine) mod flushes;
 pub(super) mod monitors;
 pub(in crate::engine) mod node_wide;
 mod observers;
-pub(super) mod shared_settings;
+pub(in crate::engine) mod shared_settings;
 pub(super) mod slowlog;

@@ -75,12 +75,12 @@ impl Monitors {
         self.deliver(line, context);
     }
 
-    /// Sends a line to the monitors of this engine that have got the answer to MONITOR.
+    /// Sends a line to the monitors of this engine that have got the reply to MONITOR.
     pub(in crate::engine::clients) fn deliver(&self, line: &[u8], context: &mut Context<'_>) {
         for (id, since) in &self.clients {
-            if context.sessions.client(*id).is_some_and(|client| client.has_answered(*since)) {
-                let most = context.config.limits.result_bytes;
-                context.sessions.send_message(*id, line, most, context.out);
+            if context.sessions.client(*id).is_some_and(|client| client.has_replied(*since)) {
+                let max = context.config.limits.result_bytes;
+                context.sessions.send_message(*id, line, max, context.out);
             }
         }
     }

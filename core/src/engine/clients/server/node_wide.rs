@@ -70,7 +70,7 @@ impl Clients {
         }
         if matches!(effect, Effect::Track(_) | Effect::Backup(_) | Effect::Save { waits: true }) {
             *context.scratch = bytes;
-            return self.answer_later(effect, asked, covers_all_nodes, context);
+            return self.reply_later(effect, asked, covers_all_nodes, context);
         }
         if matches!(effect, Effect::Shutdown { .. }) && self.settings.is_standalone() {
             let final_save = final_save(&asked.args, self.settings.value("save") != Some(""));
@@ -113,7 +113,7 @@ impl Clients {
     }
 
     /// Passes a command to the part of the engine that will answer it.
-    fn answer_later(
+    fn reply_later(
         &mut self,
         effect: Effect,
         asked: &Asked<'_>,
@@ -238,11 +238,11 @@ impl Clients {
         if asked.agreed.all_nodes {
             self.cluster_wide.begin(origin, asked, effect, part, context);
         } else {
-            context.answer_bytes(NO_PARTITION, origin, part);
+            context.reply_bytes_to(NO_PARTITION, origin, part);
         }
     }
 
-    pub(in crate::engine::clients) fn execute(
+    pub(in crate::engine) fn execute(
         &self,
         asked: &Asked<'_>,
         connection: &mut Connection,
@@ -261,7 +261,7 @@ impl Clients {
         facts.in_cluster_mode = connection.in_cluster_mode;
         let topology = Topology::new(&self.router, context);
         facts.memory_report = self.reported.shown.as_ref();
-        facts.is_defragmenting = context.books.is_defragmenting();
+        facts.is_defragmenting = context.accounts.is_defragmenting();
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
             facts.cluster = Some(topology.cluster(connection));
             facts.failed_slots = topology.failed_slots();
@@ -301,7 +301,7 @@ impl Clients {
     ) {
         let now = context.now;
         match *effect {
-            // The answer is complete already.
+            // The reply is complete already.
             Effect::None | Effect::ShowRefusals | Effect::Monitor => {}
             Effect::Pause { span, reads } => {
                 context.sessions.pause.extend(now.mono.plus(span), reads, now.mono);
@@ -320,7 +320,7 @@ impl Clients {
             Effect::ForgetSpikes(ref events) => self.delays.spikes.forget(events),
             Effect::LoginFailed(ref user) => self.note_failed_login(own, user, context),
             Effect::GeneratePassword { digits } => {
-                let hexadecimal = |_| b"0123456789abcdef"[context.chance.up_to(15) as usize];
+                let hexadecimal = |_| b"0123456789abcdef"[context.rng.up_to(15) as usize];
                 let text: Vec<u8> = (0..digits).map(hexadecimal).collect();
                 Reply::new(bytes, proto).bulk(&text);
             }
@@ -371,7 +371,7 @@ impl Clients {
     }
 
     /// Counts and logs a login with a wrong name or password.
-    pub(in crate::engine::clients) fn note_failed_login(
+    pub(in crate::engine) fn note_failed_login(
         &mut self,
         own: Option<ClientId>,
         user: &[u8],
@@ -386,7 +386,7 @@ impl Clients {
     }
 }
 
-/// How to merge the answers of all engines; `None` if this one answers alone.
+/// How to merge the replies of all engines; `None` if this one answers alone.
 fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
     match effect {
         Effect::None if spec.name == "role" => Some(Merge::Roles),
@@ -434,7 +434,7 @@ pub(in crate::engine::clients) fn ask_engines(
     }
 }
 
-/// Closes the connections that match a filter; `own` only after its answer.
+/// Closes the connections that match a filter; `own` only after its reply.
 fn kill(
     filter: &KillFilter,
     own: Option<ClientId>,

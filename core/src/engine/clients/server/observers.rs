@@ -82,9 +82,9 @@ impl Clients {
             Memo::Spike { event, millis } => self.delays.add_spike(event, millis, context.now.wall),
             Memo::Unmonitored => self.monitors.note_engine(from, false),
             Memo::Line(line) => self.monitors.deliver(line, context),
-            Memo::AskConnection(id) => self.tracking.answer_engine(from, id, None, context),
+            Memo::AskConnection(id) => self.tracking.reply_to_engine(from, id, None, context),
             Memo::Invalidation { id, keys } => {
-                self.tracking.answer_engine(from, id, Some(keys), context);
+                self.tracking.reply_to_engine(from, id, Some(keys), context);
             }
             Memo::Connection { id, is_open } => self.tracking.note_target(id, is_open, context),
             Memo::AskReceipt(round) => context.send_memo(from, Memo::Receipt(round)),
@@ -93,12 +93,14 @@ impl Clients {
             Memo::CaughtUp(at) => self.tracking.note_caught_up(from, at),
             Memo::Audience(update) => audience::take_memo(from, update, context),
             Memo::ClientsLeft => self.router.notices.note_clients_left(from),
-            Memo::Room(node, room) => context.peers.hear_of_room(node, room, context.now.mono),
-            Memo::UnderWay(bytes) => context.peers.rooms.under_way.hear(from, bytes),
+            Memo::Headroom(node, headroom) => {
+                context.peers.hear_of_headroom(node, headroom, context.now.mono)
+            }
+            Memo::UnderWay(bytes) => context.peers.headrooms.under_way.hear(from, bytes),
             Memo::AwaitsIndex(waits) => self.checks.index_loads.hear(from, waits, context),
             Memo::Permit(..) => unreachable!("the engine takes it itself"),
             Memo::NeedsDisks(id) => {
-                context.peers.rooms.note_need_of_disks(
+                context.peers.headrooms.note_need_of_disks(
                     id,
                     context.now.mono,
                     &context.config.timing,

@@ -18,7 +18,7 @@ const REQUIREPASS: &str = "requirepass";
 const ALONE: &str = "ERR CONFIG SET failed (possibly related to argument 'requirepass') - it concerns all nodes: set it by itself";
 
 /// Whether a command names a shared setting.
-pub(in crate::engine::clients) fn names_shared_setting(spec: &Spec, args: &Args<'_>) -> bool {
+pub(in crate::engine) fn names_shared_setting(spec: &Spec, args: &Args<'_>) -> bool {
     match spec.id {
         GET => args.iter().skip(2).any(|pattern| glob::matches(pattern, EVENTS.as_bytes(), true)),
         SET => sets(args, EVENTS) || sets(args, REQUIREPASS),

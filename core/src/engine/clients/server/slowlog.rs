@@ -32,7 +32,7 @@ pub(in crate::engine) struct Delays {
     pub(super) spikes: Spikes,
     /// The least duration of a slow command; `None` if none is logged.
     slow_from: Option<Span>,
-    most_entries: usize,
+    max_entries: usize,
     /// The least duration of a spike; `None` if none is recorded.
     spike_from: Option<Span>,
     /// By event: its longest duration in this turn.
@@ -52,8 +52,8 @@ impl Delays {
     pub(in crate::engine) fn configure(&mut self, settings: &Settings, context: &mut Context<'_>) {
         let micros = u64::try_from(settings.clients().slow_from_us).ok();
         self.slow_from = micros.map(|micros| Span(micros.saturating_mul(1_000)));
-        self.most_entries = settings.clients().slow_entries as usize;
-        self.slow_log.truncate(self.most_entries);
+        self.max_entries = settings.clients().slow_entries as usize;
+        self.slow_log.truncate(self.max_entries);
         let millis = settings.clients().spike_from_ms;
         self.spike_from = (millis > 0).then(|| Span::millis(millis));
         self.longest = <_>::default();
@@ -74,21 +74,21 @@ impl Delays {
         }
     }
 
-    /// Records the delays of a turn, once all its answers are given.
+    /// Records the delays of a turn, once all its replies are given.
     #[inline]
     pub(in crate::engine) fn end_turn(&mut self, context: &mut Context<'_>) {
         if context.sessions.tally.has_slow() {
             self.log_slow(context);
         }
-        if let Some(least) = self.spike_from {
-            self.record_spikes(least, context);
+        if let Some(min) = self.spike_from {
+            self.record_spikes(min, context);
         }
     }
 
     /// Takes an entry for the slow log, from any engine.
     pub(super) fn add_entry(&mut self, entry: &[u8]) {
         self.slow_log.add(entry);
-        self.slow_log.truncate(self.most_entries);
+        self.slow_log.truncate(self.max_entries);
     }
 
     /// Takes a spike, from any engine.
@@ -121,7 +121,7 @@ impl Delays {
         }
     }
 
-    /// The slow commands of a turn that become entries, in the order of their answers.
+    /// The slow commands of a turn that become entries, in the order of their replies.
     fn choose<'s>(&mut self, all: &'s [Slow], context: &mut Context<'_>) -> Vec<&'s Slow> {
         let mut chosen: Vec<usize> = (0..all.len()).collect();
         chosen.retain(|at| !is_meant_to_wait(all[*at].command.spec()));
@@ -136,13 +136,13 @@ impl Delays {
             }
             chosen.sort_unstable();
         }
-        let surplus = chosen.len().saturating_sub(self.most_entries);
+        let surplus = chosen.len().saturating_sub(self.max_entries);
         chosen[surplus..].iter().map(|at| &all[*at]).collect()
     }
 
     #[cold]
-    fn record_spikes(&mut self, least: Span, context: &mut Context<'_>) {
-        for (command, took) in context.sessions.tally.answered() {
+    fn record_spikes(&mut self, min: Span, context: &mut Context<'_>) {
+        for (command, took) in context.sessions.tally.replied() {
             match command.spec() {
                 spec if is_meant_to_wait(spec) => {}
                 spec if spec.has(flag::FAST) => self.note(LatencyEvent::FastCommand, took),
@@ -150,7 +150,7 @@ impl Delays {
             }
         }
         let longest = (0..).zip(core::mem::take(&mut self.longest));
-        for (event, took) in longest.filter(|(_, took)| *took >= least) {
+        for (event, took) in longest.filter(|(_, took)| *took >= min) {
             let millis = took.as_millis();
             if context.config.engine == KEEPER {
                 self.add_spike(event, millis, context.now.wall);

@@ -1,7 +1,7 @@
 //! CLIENT TRACKING: tells clients when keys that they may have cached change.
 //!
 //! **Invariant: if a key changes after a tracked read of it, the client gets an invalidation behind
-//! the answer, at most [`poller::SILENCE`] after the write was acknowledged.**
+//! the reply, at most [`poller::SILENCE`] after the write was acknowledged.**
 //!
 //! * The engine of the client follows the history of changes of each partition that its clients
 //!   read: see [`Poller`]. Leaders keep nothing that a failure could lose.
@@ -10,9 +10,9 @@
 //! * If a poller may have missed a change, the engine invalidates each of its keys by name. It has
 //!   no names for clients in broadcast mode, and closes them. Only a flush is announced without
 //!   keys, because some libraries cannot read that.
-//! * A change may overtake the answer to a read. So the invalidation is repeated behind that
+//! * A change may overtake the reply to a read. So the invalidation is repeated behind that
 //!   answer: see [`Trackers`].
-//! * A key that no poller covers is invalidated right behind its answer.
+//! * A key that no poller covers is invalidated right behind its reply.
 //! * Writes through this engine do not wait for the poller: see [`OpenWrites`].
 //! * A redirection to another node may take a further second: see [`streams`].
 //! * PING waits for the invalidations of earlier writes: see [`ping`].
@@ -46,7 +46,7 @@ use crate::time::Instant;
 
 use ping::Pings;
 pub(super) use ping::Source;
-use poller::{News, PATIENCE, Poller};
+use poller::{News, Poller, TIMEOUT};
 use scripts::RecentChanges;
 use streams::{IncomingStreams, Outcome};
 use trackers::{Reader, Trackers, UNKNOWN_KEYS};
@@ -131,7 +131,7 @@ impl Tracking {
         self.bytes + self.trackers.count_open_reads(context)
     }
 
-    /// Runs CLIENT TRACKING ON. Later commands of the client wait for its answer.
+    /// Runs CLIENT TRACKING ON. Later commands of the client wait for its reply.
     pub(super) fn join(
         &mut self,
         ticket: Ticket,
@@ -154,7 +154,7 @@ impl Tracking {
             self.follow_all(context);
         }
         context.sessions.park(ticket, Parked::Tracking);
-        let until = context.now.mono.plus(context.config.timing.patience);
+        let until = context.now.mono.plus(context.config.timing.request_timeout);
         self.joining.push(Joining { ticket, options, target, until });
         self.admit(context);
     }
@@ -222,7 +222,7 @@ impl Tracking {
         uses
     }
 
-    /// A command has its place in the order of answers. Its keys come from [`Self::uses`].
+    /// A command has its place in the order of replies. Its keys come from [`Self::uses`].
     pub(super) fn note_command(
         &mut self,
         client: ClientId,
@@ -239,7 +239,7 @@ impl Tracking {
             self.writes.add(client, written, context);
         }
         if !reads.is_empty() || has_tracked_script {
-            // A transaction that flushes may also read, and its answer comes after the above.
+            // A transaction that flushes may also read, and its reply comes after the above.
             self.trackers.note_command(client);
         }
         let Some(state) = context.sessions.client_mut(client) else { return };
@@ -269,7 +269,7 @@ impl Tracking {
         context: &mut Context<'_>,
     ) {
         // The table has a copy, and so has the open read.
-        context.sessions.room.take(2 * (name.len() + NAME_BYTES));
+        context.sessions.headroom.take(2 * (name.len() + NAME_BYTES));
         let Some(poller) = home.and_then(|id| self.pollers.get_mut(&id)) else {
             return self.trackers.invalidate_behind(client, command, name);
         };
@@ -282,7 +282,7 @@ impl Tracking {
     }
 
     /// Another engine has an invalidation for a connection here, or asks whether that is open.
-    pub(super) fn answer_engine(
+    pub(super) fn reply_to_engine(
         &mut self,
         from: EngineId,
         id: u64,
@@ -442,7 +442,7 @@ impl Tracking {
     /// newest key go first, so no range of names is preferred.
     fn make_room(&mut self, id: Option<PartitionId>, newest: &[u8], context: &mut Context<'_>) {
         while self.bytes
-            > TABLE_BYTES.within(&context.config.limits).min(context.sessions.room.portion())
+            > TABLE_BYTES.within(&context.config.limits).min(context.sessions.headroom.portion())
             && let Some((id, name)) =
                 id.and_then(|id| Some((id, self.pollers.get(&id)?.key_after(newest)?)))
         {
@@ -481,7 +481,7 @@ impl Tracking {
         }
     }
 
-    /// Sends what has waited for the answers of this turn.
+    /// Sends what has waited for the replies of this turn.
     #[inline]
     pub(in crate::engine) fn end_turn(&mut self, context: &mut Context<'_>) {
         if self.trackers.streams.wake().is_some_and(|at| at <= context.now.mono) {
@@ -494,7 +494,7 @@ impl Tracking {
             self.admit(context);
         }
         if !self.writes.is_empty() {
-            for OpenWrite { client, written, .. } in self.writes.take_answered(context) {
+            for OpenWrite { client, written, .. } in self.writes.take_replied(context) {
                 match written {
                     Written::Key { partition, name } => {
                         let author = self.trackers.author(client);
@@ -517,7 +517,7 @@ impl Tracking {
         self.pollers.values().map(|poller| poller.wake(now)).chain(streams).min()
     }
 
-    /// Takes the answer of a leader.
+    /// Takes the reply of a leader.
     pub(super) fn take_changes(
         &mut self,
         id: PartitionId,
@@ -682,4 +682,4 @@ fn each_key(
     }
 }
 
-const _: () = assert!(PATIENCE.0 < poller::SILENCE.0, "a new poller has time for its first answer");
+const _: () = assert!(TIMEOUT.0 < poller::SILENCE.0, "a new poller has time for its first answer");

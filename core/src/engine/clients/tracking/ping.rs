@@ -1,9 +1,9 @@
 //! PING proves a cache fresh: its reply follows the invalidations of all earlier writes.
 //!
-//! It waits until each poller has the answer to a later question, which the leader does not hold
+//! It waits until each poller has the reply to a later question, which the leader does not hold
 //! back. The target of a REDIRECT gets its invalidations from other engines and nodes. So its
 //! engine asks the others of its node to *catch up*, and each asks the senders of its streams.
-//! Their answers come behind the invalidations.
+//! Their replies come behind the invalidations.
 //!
 //! **Invariant: no such wait outlasts a silent poller or stream.** Both end after a second.
 
@@ -121,8 +121,8 @@ impl Tracking {
         let pollers = self.pollers.values().filter_map(|it| it.known_until(has_listeners));
         let polled = pollers.min().unwrap_or(never);
         let streamed = self.incoming.caught_up_at().unwrap_or(never).min(polled);
-        let answers = others.map(|it| self.pings.engines.get(&it).copied().unwrap_or_default());
-        let passed_on = answers.min().unwrap_or(never).min(streamed);
+        let replies = others.map(|it| self.pings.engines.get(&it).copied().unwrap_or_default());
+        let passed_on = replies.min().unwrap_or(never).min(streamed);
 
         for ping in self.pings.clients.values_mut().filter(|it| !it.is_ready) {
             ping.is_ready = ping.since <= if ping.is_of_target { passed_on } else { polled };

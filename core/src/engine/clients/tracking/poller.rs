@@ -2,8 +2,8 @@
 //!
 //! The poller asks the leader for the keys that have changed since its place in the history. The
 //! leader answers as soon as there are any, or after a while. It answers like a linearizable read,
-//! so the answer has every write that was acknowledged before the question. Questions and answers
-//! may be lost or come twice: only an answer that begins at the present place counts.
+//! so the reply has every write that was acknowledged before the question. Questions and answers
+//! may be lost or come twice: only a reply that begins at the present place counts.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,8 +20,8 @@ use crate::time::{Instant, Span};
 /// A poller gives up its place if no question as young as this was answered.
 pub(super) const SILENCE: Span = Span::millis(1_000);
 /// How long commands wait for the first place of a poller.
-pub(super) const PATIENCE: Span = Span::millis(200);
-/// A question is repeated if its answer is this late.
+pub(super) const TIMEOUT: Span = Span::millis(200);
+/// A question is repeated if its reply is this late.
 const LATE: Span = Span::millis(100);
 /// A poller without keys ends if no command has used it for this long.
 const LINGER: Span = Span::millis(10_000);
@@ -52,7 +52,7 @@ pub(super) struct Poller {
     authors: BTreeMap<u64, Reader>,
 }
 
-/// The meaning of an answer.
+/// The meaning of a reply.
 pub(super) enum News<'a> {
     /// None: it answers an earlier question.
     Late,
@@ -88,7 +88,7 @@ impl Poller {
 
     /// Whether commands wait for its first place.
     pub(super) fn is_starting(&self, now: Instant) -> bool {
-        self.place.is_none() && now.since(self.begun_at) < PATIENCE
+        self.place.is_none() && now.since(self.begun_at) < TIMEOUT
     }
 
     pub(super) fn is_silent(&self, now: Instant) -> bool {
@@ -124,7 +124,7 @@ impl Poller {
     /// When it needs a turn.
     pub(super) fn wake(&self, now: Instant) -> Instant {
         let due = self.ask_at.min(self.as_of.plus(SILENCE));
-        if self.is_starting(now) { due.min(self.begun_at.plus(PATIENCE)) } else { due }
+        if self.is_starting(now) { due.min(self.begun_at.plus(TIMEOUT)) } else { due }
     }
 
     /// The question to send now, if one is due.
@@ -147,10 +147,10 @@ impl Poller {
         self.ask_at = asked.plus(hold).plus(LATE);
         let after = self.place.map(|(_, version)| version);
         let question = Question::Changes { asked, after, wants_authors, is_urgent };
-        Some(Query { partition, engine: context.config.engine, life: context.life, question })
+        Some(Query { partition, engine: context.config.engine, boot: context.boot, question })
     }
 
-    /// Takes an answer, and moves on to its end.
+    /// Takes a reply, and moves on to its end.
     pub(super) fn take<'a>(
         &mut self,
         changed: &ChangedKeys<'a>,
@@ -161,7 +161,7 @@ impl Poller {
         }
         let before = self.place.replace((changed.term, changed.last));
         self.as_of = if before.is_some() { self.as_of.max(changed.asked) } else { changed.asked };
-        // Otherwise the answer to a later question from this place is on its way.
+        // Otherwise the reply to a later question from this place is on its way.
         if before != self.place || changed.asked == self.asked_at {
             self.ask_at = context.now.mono;
         }

@@ -62,7 +62,7 @@ impl OutgoingStreams {
     pub(super) fn add(&mut self, node: NodeId, id: u64, context: &mut Context<'_>) {
         let stream = self.streams.entry(node).or_insert_with(|| {
             self.last_serial += 1;
-            let name = Exchange { life: context.life, serial: self.last_serial };
+            let name = Exchange { boot: context.boot, serial: self.last_serial };
             Outgoing { name, sent: 0, targets: BTreeMap::new(), heard_at: context.now.mono }
         });
         stream.send(node, RedirectStep::Add(id), context);
@@ -100,7 +100,7 @@ impl OutgoingStreams {
             }
             Feedback::CatchUp(at) => Outcome::CatchUp(at),
             Feedback::Target { id, added, is_open } => {
-                // An answer from before a removal does not show that the receiver has the target.
+                // A reply from before a removal does not show that the receiver has the target.
                 let is_current = stream.targets.get(&id).is_some_and(|first| *first <= added);
                 if is_current { Outcome::Target { id, is_open } } else { Outcome::Nothing }
             }
@@ -151,11 +151,11 @@ impl OutgoingStreams {
 }
 
 impl Outgoing {
-    /// A step that cannot leave still takes its number, so the receiver sees the gap. The answer to
+    /// A step that cannot leave still takes its number, so the receiver sees the gap. The reply to
     /// a poll takes none, because the receiver asks again.
     fn send(&mut self, to: NodeId, step: RedirectStep<'_>, context: &mut Context<'_>) {
-        let is_answer = matches!(step, RedirectStep::Echo(_) | RedirectStep::CaughtUp(_));
-        if is_answer && is_swamped(to, context) {
+        let is_reply = matches!(step, RedirectStep::Echo(_) | RedirectStep::CaughtUp(_));
+        if is_reply && is_swamped(to, context) {
             return;
         }
         self.sent += 1;
@@ -221,7 +221,7 @@ impl IncomingStreams {
         match step {
             RedirectStep::Add(id) => {
                 if stream.targets.is_empty() {
-                    // The sender owes no invalidation before it has the answer to this step.
+                    // The sender owes no invalidation before it has the reply to this step.
                     stream.complete_at = now;
                     stream.caught_up_at = now;
                 }

@@ -1,7 +1,7 @@
 //! The clients that track keys, and the last step of an invalidation: to their connections.
 //!
 //! An invalidation leaves at once, because the client may hold an earlier value. If a read of the
-//! key is still open, its answer may be older than the change. So the invalidation is sent again
+//! key is still open, its reply may be older than the change. So the invalidation is sent again
 //! behind that answer.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -37,7 +37,7 @@ pub(super) struct Trackers {
     listeners: BTreeSet<ClientId>,
     /// Those that want no invalidations for their own writes.
     no_loop: BTreeSet<ClientId>,
-    /// Those with invalidations that wait for answers.
+    /// Those with invalidations that wait for replies.
     repeating: BTreeSet<ClientId>,
     /// The connections of this engine that get the invalidations of others, by their numbers.
     targets: BTreeMap<u64, ClientId>,
@@ -57,7 +57,7 @@ struct Tracker {
     reads: VecDeque<(u64, Arc<[u8]>)>,
     /// Those of them that no invalidation follows yet, by key.
     valid: BTreeSet<(Arc<[u8]>, u64)>,
-    /// Invalidations, each with the command whose answer comes first. Each belongs to one key of an
+    /// Invalidations, each with the command whose reply comes first. Each belongs to one key of an
     /// open command, which bounds their number.
     repeated: BTreeSet<(u64, Arc<[u8]>)>,
 }
@@ -69,7 +69,7 @@ impl Tracker {
         self.reads.push_back((command, name));
     }
 
-    /// Repeats an invalidation behind each open read of some keys, or of any key. The answer to one
+    /// Repeats an invalidation behind each open read of some keys, or of any key. The reply to one
     /// may come long before that to the next.
     fn repeat(&mut self, names: Option<&[&[u8]]>) {
         let by_command = |(name, command)| (command, name);
@@ -234,13 +234,13 @@ impl Trackers {
         name: &[u8],
         context: &Context<'_>,
     ) {
-        let is_open = context.sessions.client(id).is_some_and(|it| !it.has_answered(command));
+        let is_open = context.sessions.client(id).is_some_and(|it| !it.has_replied(command));
         if let Some(tracker) = self.open_reads(id, context).filter(|_| is_open) {
             tracker.add_read(command, name);
         }
     }
 
-    /// Invalidates a key behind the answer to that command.
+    /// Invalidates a key behind the reply to that command.
     pub(super) fn invalidate_behind(&mut self, id: ClientId, command: u64, name: &[u8]) {
         if let Some(tracker) = self.clients.get_mut(&id) {
             tracker.repeated.insert((command, name.into()));
@@ -259,7 +259,7 @@ impl Trackers {
     /// A time before all tracked scripts of a client that are open, if it has any.
     pub(super) fn scripts_since(&self, id: ClientId, context: &Context<'_>) -> Option<Instant> {
         let (since, last) = self.clients.get(&id)?.scripts?;
-        (!context.sessions.client(id)?.has_answered(last)).then_some(since)
+        (!context.sessions.client(id)?.has_replied(last)).then_some(since)
     }
 
     /// Tells a client that some keys have changed, or that a keyspace was flushed.
@@ -277,7 +277,7 @@ impl Trackers {
         self.send(id, names, context);
     }
 
-    /// Sends the invalidations whose answers have left.
+    /// Sends the invalidations whose replies have left.
     #[inline]
     pub(super) fn send_repeated(&mut self, context: &mut Context<'_>) {
         if self.repeating.is_empty() {
@@ -287,7 +287,7 @@ impl Trackers {
             let client = context.sessions.client(id).expect("a closed client is removed");
             let tracker = self.clients.get_mut(&id).expect("only trackers repeat");
             let mut due = Vec::new();
-            while tracker.repeated.first().is_some_and(|(command, _)| client.has_answered(*command))
+            while tracker.repeated.first().is_some_and(|(command, _)| client.has_replied(*command))
             {
                 due.extend(tracker.repeated.pop_first().map(|(_, name)| name));
             }
@@ -367,7 +367,7 @@ impl Trackers {
     /// A tracker, without the reads that are answered.
     fn open_reads(&mut self, id: ClientId, context: &Context<'_>) -> Option<&mut Tracker> {
         let (client, tracker) = context.sessions.client(id).zip(self.clients.get_mut(&id))?;
-        while let Some((command, name)) = tracker.reads.pop_front_if(|it| client.has_answered(it.0))
+        while let Some((command, name)) = tracker.reads.pop_front_if(|it| client.has_replied(it.0))
         {
             tracker.valid.remove(&(name, command));
         }
@@ -400,7 +400,7 @@ impl Trackers {
 }
 
 /// Sends an invalidation to a connection: an encoded array of keys, or nothing for a flush. In
-/// RESP2, only subscribers can tell it from an answer. [`UNKNOWN_KEYS`] closes the connection.
+/// RESP2, only subscribers can tell it from a reply. [`UNKNOWN_KEYS`] closes the connection.
 fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
     let Some(client) = context.sessions.client_mut(id).filter(|it| !it.closing) else { return };
     if keys == UNKNOWN_KEYS {
@@ -434,7 +434,7 @@ fn options_of<'c>(id: ClientId, context: &'c Context<'_>) -> Option<&'c Tracking
 mod tests {
     use super::*;
 
-    /// A write between two reads may hold up the second answer for longer than a second.
+    /// A write between two reads may hold up the second reply for longer than a second.
     #[test]
     fn an_invalidation_follows_each_open_read_of_its_key() {
         let mut tracker = Tracker::default();

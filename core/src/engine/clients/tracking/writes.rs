@@ -1,10 +1,10 @@
 //! Lets clients read their own writes, although they cache keys.
 //!
-//! The poller may bring a change a moment after the answer to its write. A client that reads from
+//! The poller may bring a change a moment after the reply to its write. A client that reads from
 //! its cache right then would miss its own write. So a write through this engine also invalidates
-//! the keys that it names, together with its answer, whether or not it has changed them.
+//! the keys that it names, together with its reply, whether or not it has changed them.
 //!
-//! A flush invalidates all keys as it starts, so that this comes before its answer. Clients that
+//! A flush invalidates all keys as it starts, so that this comes before its reply. Clients that
 //! read again meanwhile get another invalidation with that answer.
 
 use alloc::vec::Vec;
@@ -48,13 +48,13 @@ impl OpenWrites {
     }
 
     /// Takes the writes that are answered, and forgets those whose client is gone.
-    pub(super) fn take_answered(&mut self, context: &Context<'_>) -> Vec<OpenWrite> {
+    pub(super) fn take_replied(&mut self, context: &Context<'_>) -> Vec<OpenWrite> {
         let client = |write: &OpenWrite| {
             context.sessions.client(write.client).filter(|it| it.connection.id == write.connection)
         };
         self.0.retain(|write| client(write).is_some());
         self.0
-            .extract_if(.., |write| client(write).is_some_and(|it| it.has_answered(write.command)))
+            .extract_if(.., |write| client(write).is_some_and(|it| it.has_replied(write.command)))
             .collect()
     }
 }

@@ -16,20 +16,19 @@ use crate::budget::Holder;
 use crate::context::{Context, window};
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::partition::Partition;
+use crate::headroom::Occupancy;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{
-    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Finding, Query,
-    Question,
+    BackupFailure, BackupOutcome, BackupQuestion, BackupReply, BackupStep, Finding, Query, Question,
 };
-use crate::room::Occupancy;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
 use shadow::Shadow;
 
 /// Backups that a partition serves at once. Each may keep a copy of every changed value.
-const MOST_BACKUPS: usize = 8;
-/// How long a shadow outlasts the last question, in multiples of the patience.
+const MAX_BACKUPS: usize = 8;
+/// How long a shadow outlasts the last question, in multiples of the request timeout.
 const KEPT_FOR: u64 = 3;
 /// Shadows may always take this part of a node's limit of memory, even if keys fill the rest.
 const MEMORY_PART: u64 = 8;
@@ -59,7 +58,7 @@ struct Served {
     sent_at: Instant,
 }
 
-/// A question of a backup, and the node that waits for the answer.
+/// A question of a backup, and the node that waits for the reply.
 #[derive(Clone, Copy, Debug)]
 struct Asker {
     node: NodeId,
@@ -68,10 +67,9 @@ struct Asker {
 }
 
 impl Asker {
-    fn answer(&self, shadow: u64, outcome: BackupOutcome<'_>, context: &mut Context<'_>) {
-        let answer =
-            BackupAnswer { backup: self.backup, node: context.config.node, shadow, outcome };
-        context.answer_query(self.node, &self.query.reply(Finding::Backup(answer)));
+    fn reply(&self, shadow: u64, outcome: BackupOutcome<'_>, context: &mut Context<'_>) {
+        let reply = BackupReply { backup: self.backup, node: context.config.node, shadow, outcome };
+        context.reply_to_query(self.node, &self.query.reply(Finding::Backup(reply)));
     }
 
     /// Names the leader, as far as a partition knows it.
@@ -79,7 +77,7 @@ impl Asker {
         let raft = partition.and_then(|it| Some(it.replica.as_ref()?.base.raft()));
         let (term, leader) = raft.map_or((Term(0), None), |raft| (raft.term(), raft.leader()));
         let finding = Finding::NotLeader { question: self.query.question, term, leader };
-        context.answer_query(self.node, &self.query.reply(finding));
+        context.reply_to_query(self.node, &self.query.reply(finding));
     }
 }
 
@@ -92,7 +90,7 @@ impl Served {
         context: &mut Context<'_>,
     ) {
         self.shadow.fail(failure, partition);
-        self.asker.answer(self.shadow.id, BackupOutcome::Failed(failure), context);
+        self.asker.reply(self.shadow.id, BackupOutcome::Failed(failure), context);
     }
 }
 
@@ -116,21 +114,24 @@ impl Shadows {
 
     /// Whether backups may keep these bytes. Beyond their share they borrow from the keys, which
     /// slows writers down to the speed of the readers. A reader that stops then loses its backup,
-    /// before writers lose their patience.
+    /// before writers lose their request timeout.
     fn may_keep(&mut self, bytes: u64, context: &Context<'_>) -> bool {
-        let budget = context.books.budget();
+        let budget = context.accounts.budget();
         let config = context.config;
         let now = context.now.mono;
         if budget.process().is_none() {
             return bytes <= memory_for_shadows(context);
         }
         let share = budget.share(Holder::Snapshots) as u64;
-        let is_at_limit = context.peers.rooms.of(config.node).is_some_and(Occupancy::is_at_limit);
+        let is_at_limit =
+            context.peers.headrooms.of(config.node).is_some_and(Occupancy::is_at_limit);
         self.stalled_since =
             (bytes > share && is_at_limit).then(|| self.stalled_since.unwrap_or(now));
         // Writes in flight, and deletions, go on while other writes wait.
         bytes <= memory_for_shadows(context).saturating_add(share.saturating_mul(2))
-            && self.stalled_since.is_none_or(|at| now.since(at).0 < config.timing.patience.0 / 2)
+            && self
+                .stalled_since
+                .is_none_or(|at| now.since(at).0 < config.timing.request_timeout.0 / 2)
     }
 
     /// Answers a question before there is a shadow, or begins one.
@@ -143,13 +144,13 @@ impl Shadows {
     ) {
         let id = partition.id;
         let others = self.all.range((id, 0)..=(id, u64::MAX));
-        if others.filter(|(_, other)| other.shadow.failure().is_none()).count() >= MOST_BACKUPS {
-            asker.answer(0, BackupOutcome::Failed(BackupFailure::Busy), context);
+        if others.filter(|(_, other)| other.shadow.failure().is_none()).count() >= MAX_BACKUPS {
+            asker.reply(0, BackupOutcome::Failed(BackupFailure::Busy), context);
         } else if step == BackupStep::Probe {
-            asker.answer(0, BackupOutcome::Ready, context);
+            asker.reply(0, BackupOutcome::Ready, context);
         } else {
             let shadow = Shadow::begin(partition, context);
-            shadow.held().inspect(|held| asker.answer(shadow.id, *held, context));
+            shadow.held().inspect(|held| asker.reply(shadow.id, *held, context));
             let now = context.now.mono;
             self.all
                 .insert((id, asker.backup), Served { shadow, asker, asked_at: now, sent_at: now });
@@ -193,13 +194,11 @@ impl Shadows {
                     }
                     BackupStep::Probe | BackupStep::Keep | BackupStep::End => None,
                 };
-                outcome.inspect(|outcome| asker.answer(id, *outcome, context));
-                shadow
-                    .failure()
-                    .inspect(|it| asker.answer(id, BackupOutcome::Failed(*it), context));
+                outcome.inspect(|outcome| asker.reply(id, *outcome, context));
+                shadow.failure().inspect(|it| asker.reply(id, BackupOutcome::Failed(*it), context));
             }
             _ if !is_first => {
-                asker.answer(named, BackupOutcome::Failed(BackupFailure::Gone), context);
+                asker.reply(named, BackupOutcome::Failed(BackupFailure::Gone), context);
             }
             (_, Some(partition)) if partition.serves() => {
                 self.begin(step, asker, partition, context);
@@ -267,7 +266,7 @@ impl Partitions {
                 {
                     shadow
                         .advance(leader, context)
-                        .inspect(|it| asker.answer(shadow.id, *it, context));
+                        .inspect(|it| asker.reply(shadow.id, *it, context));
                 } else {
                     served.fail(BackupFailure::Deposed, self.get_mut(*id), context);
                     self.arm(*id, Some(Instant(context.now.mono.0 + 1)));
@@ -283,10 +282,10 @@ impl Partitions {
 
     /// Sends a few of the pages that backups have asked for ahead. The shadows take turns.
     fn send_pages(&mut self, shadows: &mut Shadows, context: &mut Context<'_>) {
-        let most = window::most_bytes(context);
+        let max = window::max_bytes(context);
         for _ in 0..PAGES_A_TURN {
             let due = shadows.all.iter_mut().filter_map(|((id, _), served)| {
-                Some((served.shadow.outgoing.due(most)?, *id, served))
+                Some((served.shadow.outgoing.due(max)?, *id, served))
             });
             let Some((number, id, Served { shadow, asker, sent_at, .. })) =
                 due.min_by_key(|(.., served)| served.sent_at)
@@ -303,8 +302,8 @@ impl Partitions {
             let name = shadow.id;
             let remains = shadows.remains.iter_mut().find(|store| store.has_shadow(name));
             let page = shadow.read(number, self.get_mut(id), remains, context);
-            page.inspect(|page| asker.answer(name, *page, context));
-            shadow.failure().inspect(|it| asker.answer(name, BackupOutcome::Failed(*it), context));
+            page.inspect(|page| asker.reply(name, *page, context));
+            shadow.failure().inspect(|it| asker.reply(name, BackupOutcome::Failed(*it), context));
             // The store frees what the shadow has kept.
             self.arm(id, Some(Instant(context.now.mono.0 + 1)));
         }
@@ -318,7 +317,7 @@ impl Partitions {
         }
         let now = context.now.mono;
         let mut shadows = core::mem::take(&mut self.shadows);
-        let kept_for = Span(KEPT_FOR * context.config.timing.patience.0);
+        let kept_for = Span(KEPT_FOR * context.config.timing.request_timeout.0);
         let is_stale = |_: &_, served: &mut Served| now.since(served.asked_at) >= kept_for;
         for ((id, _), mut served) in shadows.all.extract_if(.., is_stale) {
             served.shadow.fail(BackupFailure::Gone, self.touched_mut(id));
@@ -348,8 +347,8 @@ impl Partitions {
 
 /// This engine's share of the memory that its node has for shadows.
 fn memory_for_shadows(context: &Context<'_>) -> u64 {
-    context.peers.rooms.of(context.config.node).map_or(u64::MAX, |room| {
-        let free = room.memory.saturating_sub(room.used.memory);
-        free.max(room.memory / MEMORY_PART) / u64::from(context.config.engines)
+    context.peers.headrooms.of(context.config.node).map_or(u64::MAX, |headroom| {
+        let free = headroom.memory.saturating_sub(headroom.used.memory);
+        free.max(headroom.memory / MEMORY_PART) / u64::from(context.config.engines)
     })
 }

@@ -38,10 +38,10 @@ impl Outgoing {
         self.wanted = (first <= last).then_some((first, last));
     }
 
-    /// The next page to send. A new one waits while `most` bytes are kept.
-    pub(super) fn due(&self, most: usize) -> Option<u64> {
+    /// The next page to send. A new one waits while `max` bytes are kept.
+    pub(super) fn due(&self, max: usize) -> Option<u64> {
         let may_send =
-            |&next: &u64| next < self.next_number() || self.lacks(next) && self.bytes < most.max(1);
+            |&next: &u64| next < self.next_number() || self.lacks(next) && self.bytes < max.max(1);
         self.wanted.map(|(next, _)| next).filter(may_send)
     }
 

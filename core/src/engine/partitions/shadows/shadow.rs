@@ -49,7 +49,7 @@ enum Phase {
 impl Shadow {
     /// Begins the hold of a leader, or the scan of an eventual replica.
     pub(super) fn begin(partition: &mut Partition, context: &mut Context<'_>) -> Self {
-        let id = context.chance.bits();
+        let id = context.rng.bits();
         let until = context.now.mono.plus(context.config.longest_hold());
         let (phase, term, keys) = if let Some(replica) = &mut partition.replica {
             replica.holds.begin(&replica.base, id);
@@ -79,13 +79,13 @@ impl Shadow {
         if let Phase::Failed(failure) = self.phase { Some(failure) } else { None }
     }
 
-    /// The answer to a hold, if the shadow exists.
+    /// The reply to a hold, if the shadow exists.
     pub(super) fn held(&self) -> Option<BackupOutcome<'static>> {
         matches!(self.phase, Phase::Held | Phase::Scanning(_))
             .then_some(BackupOutcome::Held(self.keys))
     }
 
-    /// Ends the hold. Returns the answer, if an earlier copy of the question has got it.
+    /// Ends the hold. Returns the reply, if an earlier copy of the question has got it.
     pub(super) fn release(
         &mut self,
         mut partition: Option<&mut Partition>,
@@ -118,7 +118,7 @@ impl Shadow {
         base.raft().leading_term() == Some(self.term)
     }
 
-    /// Goes on after a turn of its leader. Returns the answer, if that is ready now.
+    /// Goes on after a turn of its leader. Returns the reply, if that is ready now.
     pub(super) fn advance(
         &mut self,
         leader: &mut Replica,
@@ -128,7 +128,7 @@ impl Shadow {
         match &mut self.phase {
             Phase::Applying(last) => {
                 *last = last.or_else(|| leader.base.last_taken());
-                // Other partitions may have applied their pieces of the locked batch.
+                // Other partitions may have applied their write sets of the locked batch.
                 let is_locked = leader.base.store.has_locks();
                 if leader.base.applied() < (*last)? || leader.is_within_entry() || is_locked {
                     return None;

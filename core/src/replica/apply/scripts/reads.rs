@@ -10,13 +10,13 @@ use core::hint::cold_path;
 
 use super::Scripts;
 use crate::command::{self, CommandId, NOT_BUSY, Outcome, Queued, Reading, ScriptRead, UNKILLABLE};
-use crate::context::read_queue::{awaits_room, push_script, room_for_reply};
+use crate::context::read_queue::{awaits_headroom, headroom_for_reply, push_script};
 use crate::context::{Context, Request};
 use crate::message::Manner;
 use crate::replica::Replica;
 use crate::replica::read::reads::WaitingRead;
 use crate::resp::{ArgsBuffer, Bounded, Reply};
-use crate::session::NO_ROOM;
+use crate::session::NO_HEADROOM;
 use crate::time::{Instant, LogClock};
 
 const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
@@ -26,7 +26,7 @@ const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named
 pub(super) struct QueuedRead {
     number: u64,
     /// The bytes that the [read queue](crate::context::read_queue) has reserved for that reply.
-    room: Option<usize>,
+    headroom: Option<usize>,
 }
 
 impl Scripts {
@@ -65,20 +65,20 @@ impl Replica {
     /// Queues a read whose script needs more. It begins anew. Returns its number.
     pub(in crate::replica) fn run_script_later(&mut self, context: &mut Context<'_>) -> u64 {
         let number = self.long_commands.begin(context);
-        self.scripts.reads.push_back(QueuedRead { number, room: None });
+        self.scripts.reads.push_back(QueuedRead { number, headroom: None });
         number
     }
 
     /// The reply to a script has room for `bytes` now, so the script runs again. `None`: it gets no
     /// room.
-    pub(crate) fn on_script_room(&mut self, number: u64, bytes: Option<usize>) {
+    pub(crate) fn on_script_headroom(&mut self, number: u64, bytes: Option<usize>) {
         // The replica may have returned its reads since.
         let Some(read) = self.reads.numbered(number) else { return };
         if bytes.is_some() {
-            return self.scripts.reads.push_back(QueuedRead { number, room: bytes });
+            return self.scripts.reads.push_back(QueuedRead { number, headroom: bytes });
         }
         let mut refusal = Vec::new();
-        Reply::new(&mut refusal, read.proto).error(NO_ROOM);
+        Reply::new(&mut refusal, read.proto).error(NO_HEADROOM);
         self.reads.end_script(number, Some(refusal), command::Found::default());
     }
 
@@ -97,7 +97,7 @@ impl Replica {
         }
         self.note_heap(0, context);
         self.scripts.reads.pop_front();
-        if context.sessions.room.is_limited() {
+        if context.sessions.headroom.is_limited() {
             self.scripts.held_up = self.base.raft.commit();
         }
     }
@@ -105,7 +105,7 @@ impl Replica {
     /// Begins the script of a read, or goes on with its `run`. Returns that unless it has ended.
     fn advance_script_read(
         &mut self,
-        QueuedRead { number, room }: QueuedRead,
+        QueuedRead { number, headroom }: QueuedRead,
         run: Option<ScriptRead>,
         context: &mut Context<'_>,
     ) -> Option<ScriptRead> {
@@ -117,7 +117,7 @@ impl Replica {
         let read = self.reads.numbered(number)?;
         let WaitingRead { origin, spec, keyspace, proto, .. } = *read;
         let script = self.scripts.number_for_permit(&read.args, context);
-        if let Some(bytes) = room.filter(|bytes| begins && *bytes > context.large_item())
+        if let Some(bytes) = headroom.filter(|bytes| begins && *bytes > context.large_item())
             && let Some(script) = script
         {
             self.long_commands.await_permit(id, script, bytes, origin, context);
@@ -130,10 +130,10 @@ impl Replica {
             Request { origin, spec, keyspace, proto, args, forwarded: None, manner: Manner::Usual };
         let limits = &context.config.limits;
         // The result may have grown since the last run. It waits again only if it has doubled.
-        let reserved = room.map_or(0, |bytes| limits.result_bytes.min(2 * bytes));
-        let most = room_for_reply(&request, self.reads.found_bytes, context).max(reserved);
+        let reserved = headroom.map_or(0, |bytes| limits.result_bytes.min(2 * bytes));
+        let max = headroom_for_reply(&request, self.reads.found_bytes, context).max(reserved);
         let mut bytes = Vec::new();
-        let reply = &mut Bounded::new(&mut bytes, proto, most);
+        let reply = &mut Bounded::new(&mut bytes, proto, max);
         let store = &self.base.store;
         let outcome = run.resume(&request.command(), limits, store, context.interpreter, reply);
         self.scripts.pass_time(&run, &mut self.base.log_clock, context.now.mono);
@@ -148,8 +148,8 @@ impl Replica {
                 return Some(run);
             }
             Outcome::Overdue => self.reads.end_script(number, None, found),
-            Outcome::Done if reply.is_spent() && awaits_room(&request, reply, context) => {
-                let cost = run.result_bytes().clamp(most, limits.result_bytes);
+            Outcome::Done if reply.is_spent() && awaits_headroom(&request, reply, context) => {
+                let cost = run.result_bytes().clamp(max, limits.result_bytes);
                 push_script(cost, origin, (id, number), context);
             }
             Outcome::Done if bytes.len() > limits.chunk_bytes => {
@@ -184,7 +184,7 @@ impl Replica {
         let reading = Reading {
             log: self.base.applied_at(),
             clock: self.base.clock(context),
-            chance: context.chance.bits(),
+            seed: context.rng.bits(),
             found: &Cell::default(),
             steps: 0,
         };
@@ -216,7 +216,7 @@ impl Replica {
             self.reads.end_script(*number, Some(bytes), command::Found::default());
         }
         let is_writing = self.scripts.write.is_within_script();
-        context.answer(self.base.id, request.origin, request.proto, |reply| match reads.len() {
+        context.reply_to(self.base.id, request.origin, request.proto, |reply| match reads.len() {
             0 if is_writing => reply.error(UNKILLABLE),
             0 => reply.error(NOT_BUSY),
             _ => reply.ok(),

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::PartitionId;
-use crate::message::{Answer, Fate, Manner, Sequence};
+use crate::message::{Fate, ForwardReply, Manner, Sequence};
 use crate::replica::Replica;
 use crate::replica::forwarding::{Outbox, moves_element, pauses_writes};
 use crate::resp::ArgsBuffer;
@@ -21,25 +21,26 @@ use crate::session::LOST;
 use crate::time::Instant;
 
 impl Outbox {
-    /// Takes the fate of a command, as [`Outbox::on_answer`] does. A leader keeps no large reply to
+    /// Takes the fate of a command, as [`Outbox::on_reply`] does. A leader keeps no large reply to
     /// a write. But that reply may have arrived just before, and a `replica` that is still on its
     /// way to the write will build the same.
     #[inline]
-    pub(crate) fn on_answer_beside(
+    pub(crate) fn on_reply_beside(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         replica: Option<&Replica>,
         context: &mut Context<'_>,
     ) -> bool {
-        let is_lost = answer.fate == Fate::Done && answer.bytes == LOST;
+        let is_lost = reply.fate == Fate::Done && reply.bytes == LOST;
         let will_come = || {
-            context.lines.is_opening_answer(answer.command())
-                || replica.is_some_and(|it| self.is_ahead_of(answer.id, it, context))
+            context.lines.is_opening_reply(reply.command())
+                || replica.is_some_and(|it| self.is_ahead_of(reply.id, it, context))
         };
         if is_lost && will_come() {
-            return self.on_answer(&Answer { fate: Fate::Running, bytes: &[], ..*answer }, context);
+            return self
+                .on_reply(&ForwardReply { fate: Fate::Running, bytes: &[], ..*reply }, context);
         }
-        self.on_answer(answer, context)
+        self.on_reply(reply, context)
     }
 
     /// Whether a command is a write that a replica has not reached yet, while it applies its log.
@@ -48,7 +49,7 @@ impl Outbox {
         let Some(number) = self.queue.item(id).and_then(|item| item.number) else { return false };
         !replica.base.is_corrupt()
             && replica.base.applied < replica.base.raft.commit()
-            && !replica.answers.has_passed(context.config.node, context.life, number)
+            && !replica.replies.has_passed(context.config.node, context.boot, number)
     }
 
     /// Gives the commands to the replica here, in order, if it leads.
@@ -85,7 +86,7 @@ impl Outbox {
                     return;
                 }
             }
-            if !replica.backlog.has_room(node, next.spec) {
+            if !replica.backlog.has_headroom(node, next.spec) {
                 if self.await_backlog(context) {
                     continue;
                 }
@@ -94,7 +95,7 @@ impl Outbox {
             }
             let is_long_write =
                 writes(next.spec) && next.args.len() > context.config.limits.entry_bytes;
-            if is_long_write && !replica.has_log_room() {
+            if is_long_write && !replica.has_log_headroom() {
                 self.awaits_own_log = true;
                 return;
             }
@@ -123,10 +124,10 @@ impl Outbox {
         context: &mut Context<'_>,
     ) {
         let node = context.config.node;
-        let life = context.life;
+        let boot = context.boot;
         let next = self.queue.take_next(self.attempt, needs_number);
         let (id, item) = next.expect("it was just seen");
-        let sequence = item.number.or(item.before).map(|number| Sequence { life, number, settled });
+        let sequence = item.number.or(item.before).map(|number| Sequence { boot, number, settled });
         let forwarded = sequence.map(|sequence| Forwarded { node, sequence, proto: item.proto });
         let request = Request { forwarded, ..item.request(buffer) };
         if item.number.is_some() {
@@ -141,8 +142,8 @@ impl Outbox {
             let place = replica.reads.len();
             replica.accept_read(&request, context);
             if item.before.is_some() && replica.reads.leave_open(place, (id, self.attempt)) {
-                // The election may have taken most of its patience, but now it has a leader.
-                self.patient_until = context.now.mono.plus(context.config.timing.patience);
+                // The election may have taken most of its request timeout, but now it has a leader.
+                self.patient_until = context.now.mono.plus(context.config.timing.request_timeout);
                 return;
             }
         }
@@ -161,7 +162,7 @@ impl Outbox {
         assert!(attempt <= self.attempt, "the replica has its copy from this outbox");
         let counts = self.queue.admits(partition, id, attempt, context);
         if counts {
-            self.queue.note_answer(id, attempt);
+            self.queue.note_reply(id, attempt);
             self.queue.finish(id);
         }
         if self.awaits_own_log {
@@ -181,7 +182,7 @@ impl Outbox {
     #[cold]
     fn waits_for_claim(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
         let Some((item, deadline)) = self.queue.peek() else { return false };
-        let since = Instant(deadline.0.saturating_sub(context.config.timing.patience.0));
+        let since = Instant(deadline.0.saturating_sub(context.config.timing.request_timeout.0));
         let mut buffer = ArgsBuffer::default();
         let request = item.request(&mut buffer);
         if !replica.must_wait(&request, since, replica.held.is_idle(), context) {
@@ -199,14 +200,14 @@ impl Outbox {
 
     /// The replica here applies a forwarded write next. It answers the open reads before that write
     /// in place of the leader: all of them, or none. `is_in_doubt`: that leader's term is over.
-    pub(crate) fn answer_reads_before(
+    pub(crate) fn reply_to_reads_before(
         &mut self,
         write: Forwarded,
         is_in_doubt: bool,
         replica: &mut Replica,
         context: &mut Context<'_>,
     ) {
-        let is_own = write.is_of(context.config.node, context.life);
+        let is_own = write.is_of(context.config.node, context.boot);
         let Some(id) = is_own.then(|| self.queue.seek_applied(write.sequence.number)).flatten()
         else {
             return;
@@ -223,7 +224,7 @@ impl Outbox {
         let read = |id| {
             let reply =
                 replica.read_at_once(&self.queue.item(id)?.request(&mut buffer), context)?;
-            context.sessions.room.take(reply.0.len());
+            context.sessions.headroom.take(reply.0.len());
             Some((id, reply))
         };
         let replies: Option<Vec<_>> = ids.into_iter().map(read).collect();
@@ -231,7 +232,7 @@ impl Outbox {
             if self.queue.admits(replica.base.id, id, attempt, context)
                 && let Some(origin) = self.complete(id, reply.len(), context)
             {
-                context.answer_read(replica.base.id, origin, &reply, lookups);
+                context.reply_to_read(replica.base.id, origin, &reply, lookups);
             }
         }
     }

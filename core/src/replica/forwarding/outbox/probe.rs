@@ -24,7 +24,7 @@ impl Outbox {
         let probe = Forward {
             partition: id,
             term,
-            life: context.life,
+            boot: context.boot,
             attempt: self.attempt,
             place: Probes::BEYOND,
             id: Probes::BEYOND,

@@ -3,26 +3,26 @@
 use alloc::vec::Vec;
 
 use crate::context::{Context, Origin};
-use crate::message::{Answer, Fate};
+use crate::message::{Fate, ForwardReply};
 use crate::replica::forwarding::outbox::Outbox;
 
-/// Commands that may always be on their way, whatever the expected size of their answers.
-const LEAST_FLYING: usize = 16;
+/// Commands that may always be on their way, whatever the expected size of their replies.
+const MIN_FLYING: usize = 16;
 
 impl Outbox {
-    /// Takes a long answer, without a copy.
-    pub(crate) fn on_long_answer(
+    /// Takes a long reply, without a copy.
+    pub(crate) fn on_long_reply(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         bytes: Vec<u8>,
         context: &mut Context<'_>,
     ) {
-        // As in `on_answer`, the ids of another life mean other commands.
-        if answer.life == context.life
-            && !self.keeps(answer, &bytes, context)
-            && let Some(origin) = self.receiver_of(answer, bytes.len(), context)
+        // As in `on_reply`, the ids of another boot mean other commands.
+        if reply.boot == context.boot
+            && !self.keeps(reply, &bytes, context)
+            && let Some(origin) = self.receiver_of(reply, bytes.len(), context)
         {
-            context.answer_long(origin, bytes);
+            context.reply_to_long(origin, bytes);
         }
     }
 
@@ -30,18 +30,18 @@ impl Outbox {
     #[inline]
     pub(super) fn keeps(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         bytes: &[u8],
         context: &mut Context<'_>,
     ) -> bool {
-        let room = &mut context.sessions.room;
-        let most = context.config.limits.forwarded_bytes;
-        let keeps = answer.id > self.queue.first()
-            && self.early.is_early(answer.id, &self.queue)
-            && self.early.bytes() + bytes.len() <= most.min(room.portion());
+        let headroom = &mut context.sessions.headroom;
+        let max = context.config.limits.forwarded_bytes;
+        let keeps = reply.id > self.queue.first()
+            && self.early.is_early(reply.id, &self.queue)
+            && self.early.bytes() + bytes.len() <= max.min(headroom.portion());
         if keeps {
-            room.take(bytes.len());
-            self.early.keep(answer, bytes);
+            headroom.take(bytes.len());
+            self.early.keep(reply, bytes);
         }
         keeps
     }
@@ -59,39 +59,44 @@ impl Outbox {
 
     /// Returns whether a command had an early reply.
     pub(super) fn deliver_early(&mut self, id: u64, context: &mut Context<'_>) -> bool {
-        self.early.take(id).map(|(answer, bytes)| self.deliver(&answer, &bytes, context)).is_some()
+        self.early.take(id).map(|(reply, bytes)| self.deliver(&reply, &bytes, context)).is_some()
     }
 
     #[inline]
-    pub(super) fn deliver(&mut self, answer: &Answer<'_>, bytes: &[u8], context: &mut Context<'_>) {
-        let Some(origin) = self.receiver_of(answer, bytes.len(), context) else { return };
-        if answer.fate == Fate::Early {
-            context.answer_early(answer.partition, origin, answer.entry());
+    pub(super) fn deliver(
+        &mut self,
+        reply: &ForwardReply<'_>,
+        bytes: &[u8],
+        context: &mut Context<'_>,
+    ) {
+        let Some(origin) = self.receiver_of(reply, bytes.len(), context) else { return };
+        if reply.fate == Fate::Early {
+            context.reply_early(reply.partition, origin, reply.entry());
         } else {
-            context.answer_bytes(answer.partition, origin, bytes);
+            context.reply_bytes_to(reply.partition, origin, bytes);
         }
     }
 
-    /// Finishes the command of an answer. `None` if the answer does not count.
+    /// Finishes the command of a reply. `None` if the reply does not count.
     #[inline]
     fn receiver_of(
         &mut self,
-        answer: &Answer<'_>,
+        reply: &ForwardReply<'_>,
         length: usize,
         context: &mut Context<'_>,
     ) -> Option<Origin> {
-        if !self.queue.admits(answer.partition, answer.id, answer.attempt, context) {
+        if !self.queue.admits(reply.partition, reply.id, reply.attempt, context) {
             return None;
         }
-        self.queue.note_answer(answer.id, answer.attempt);
-        let origin = self.complete(answer.id, length, context)?;
-        if answer.fate == Fate::Done {
-            context.count_lookups(origin, answer.lookups());
+        self.queue.note_reply(reply.id, reply.attempt);
+        let origin = self.complete(reply.id, length, context)?;
+        if reply.fate == Fate::Done {
+            context.count_lookups(origin, reply.lookups());
         }
         Some(origin)
     }
 
-    /// A command has an answer of `length` bytes. Returns its origin unless it was done before.
+    /// A command has a reply of `length` bytes. Returns its origin unless it was done before.
     pub(super) fn complete(
         &mut self,
         id: u64,
@@ -108,11 +113,11 @@ impl Outbox {
         }
         if self.queue.first() != oldest {
             self.heard(context);
-            self.stay_patient(context);
+            self.extend_timeouts(context);
         }
-        // After a long answer, a few commands may still be on their way at a time. Otherwise all
+        // After a long reply, a few commands may still be on their way at a time. Otherwise all
         // would wait behind the next long one.
-        self.answer_budget.note(length.min(context.config.limits.forwarded_bytes / LEAST_FLYING));
+        self.reply_budget.note(length.min(context.config.limits.forwarded_bytes / MIN_FLYING));
         if self.queue.flying() == 0 {
             // The leader has finished all work for this node.
             self.pause_until = None;
@@ -120,18 +125,18 @@ impl Outbox {
         Some(origin)
     }
 
-    /// The origin of a command of the present attempt that has no answer yet.
+    /// The origin of a command of the present attempt that has no reply yet.
     pub(crate) fn origin(&self, attempt: u64, id: u64) -> Option<Origin> {
         self.queue.origin(id).filter(|_| attempt == self.attempt)
     }
 
-    /// The origin of a write that has no answer yet.
+    /// The origin of a write that has no reply yet.
     pub(crate) fn origin_of_write(&mut self, number: u64) -> Option<Origin> {
         self.queue.find(number).and_then(|id| self.queue.origin(id))
     }
 
     /// A write of this node was applied here, whichever leader took it. Returns its origin, unless
-    /// that has the answer already.
+    /// that has the reply already.
     pub(crate) fn finish_write(
         &mut self,
         number: u64,

@@ -62,11 +62,11 @@ impl Window {
 impl Outbox {
     /// The leader is busy. Returns whether other commands come first now.
     pub(super) fn reorder(&mut self, context: &Context<'_>) -> bool {
-        let lacks_room = is_costly_next(&self.queue) && self.queue.has_numbered_write();
-        if lacks_room {
+        let lacks_headroom = is_costly_next(&self.queue) && self.queue.has_numbered_write();
+        if lacks_headroom {
             self.window.narrow(&self.queue);
         }
-        let has_turns = lacks_room && self.await_backlog(context);
+        let has_turns = lacks_headroom && self.await_backlog(context);
         self.queue.advance_woken() || has_turns
     }
 
@@ -75,7 +75,9 @@ impl Outbox {
     pub(super) fn pass_slow_write(&mut self, context: &Context<'_>) {
         let Some((next, deadline)) = self.queue.peek() else { return };
         let now = context.now.mono;
-        if next.spec.rereads && deadline.plus(SLOW) <= now.plus(context.config.timing.patience) {
+        if next.spec.rereads
+            && deadline.plus(SLOW) <= now.plus(context.config.timing.request_timeout)
+        {
             self.queue.give_turns(now);
         }
     }
@@ -83,7 +85,7 @@ impl Outbox {
     /// The next write waits for the backlog of a working leader. Returns whether other commands
     /// come first now.
     pub(super) fn await_backlog(&mut self, context: &Context<'_>) -> bool {
-        self.patient_until = context.now.mono.plus(context.config.timing.patience);
+        self.patient_until = context.now.mono.plus(context.config.timing.request_timeout);
         self.queue.give_turns(context.now.mono)
     }
 }

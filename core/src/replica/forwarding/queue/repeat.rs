@@ -12,7 +12,7 @@ use crate::replica::forwarding::queue::Queue;
 use crate::replica::read::read_order::{self, LatestReads, PASSED};
 use crate::resp::Proto;
 
-/// The answer to a message that cannot be repeated, because subscribers may have it.
+/// The reply to a message that cannot be repeated, because subscribers may have it.
 pub(super) const PERHAPS_PUBLISHED: &str =
     "UNKNOWN The leader was lost before it answered: some subscribers may have the message";
 
@@ -29,8 +29,8 @@ pub(crate) struct Resend {
 struct LaterCommands {
     /// The first numbered write of each client.
     next_writes: BTreeMap<Caller, u64>,
-    /// The reads that have their answers.
-    answered: LatestReads,
+    /// The reads that have their replies.
+    replied: LatestReads,
 }
 
 impl Queue {
@@ -44,7 +44,7 @@ impl Queue {
     /// with its error. `None` if a command at risk is unanswered, and its reply `may_come`.
     ///
     /// An overdue message is not awaited at the cost of new commands: they would run out of
-    /// patience behind it, although they have a leader.
+    /// timeout behind it, although they have a leader.
     pub(crate) fn unrepeatable(
         &mut self,
         resend: Resend,
@@ -68,14 +68,14 @@ impl Queue {
                 later.next_writes.insert(client, number);
             } else if item.may_be_published() {
                 error = Some(PERHAPS_PUBLISHED);
-            } else if item.is_answered {
-                later.answered.add(item.origin, item.spec);
+            } else if item.has_reply {
+                later.replied.add(item.origin, item.spec);
             } else if !item.done && read_order::reader(item.origin, item.spec).is_some() {
                 // The read must take effect before the next write, so it names that.
                 item.before = later.next_writes.get(&client).copied();
                 is_awaited |= item.before.is_some() && item.attempt != 0;
-                if later.answered.has_later(item.origin, item.spec) {
-                    // A later read has its answer, and this attempt may show a newer state. Only
+                if later.replied.has_later(item.origin, item.spec) {
+                    // A later read has its reply, and this attempt may show a newer state. Only
                     // the reply to an earlier attempt can help, if the same node still sends it.
                     item.passed_before = item.passed_before.min(attempt);
                     error = (!is_same).then_some(PASSED);
@@ -92,14 +92,14 @@ impl Queue {
         Some(refused)
     }
 
-    /// A read that follows a repeated read of its client needs an answer of `attempt` or a later
+    /// A read that follows a repeated read of its client needs a reply of `attempt` or a later
     /// one. An older answer could show an older state than the earlier read is about to see.
     fn order_repeated_reads(&mut self, attempt: u64) {
         let mut repeated = LatestReads::default();
         let again = (self.next - self.first) as usize..(self.reached - self.first) as usize;
         for item in self.items.range_mut(again).filter(|item| !item.done) {
             if repeated.add(item.origin, item.spec) && attempt < item.passed_before {
-                item.least_attempt = attempt;
+                item.min_attempt = attempt;
             }
         }
     }

@@ -52,7 +52,7 @@ impl Queue {
     /// Sorts those commands by a rank for each. Equal ranks keep their order.
     fn sort_free(&mut self, ranks: &[usize]) -> bool {
         let start = (self.reached - self.first) as usize;
-        // An answer to a command that is done may come twice, so no other one may get its id.
+        // A reply to a command that is done may come twice, so no other one may get its id.
         if ranks.is_sorted() || self.items.range(start..).any(|item| item.done) {
             return false;
         }

@@ -17,7 +17,7 @@ const WINDOW_LASTS: Span = Span::millis(10_000);
 /// This many cheap new classes fit into the budget, until their common window is wider.
 const NEW_CLASSES: usize = 32;
 /// After this many classes, those without a write in the log are forgotten.
-const MOST_CLASSES: usize = 256;
+const MAX_CLASSES: usize = 256;
 
 /// What a leader has learned in its term.
 #[derive(Debug, Default)]
@@ -41,15 +41,15 @@ impl Forecast {
     /// A write joins the log. Returns its part of the budget: all of it, if it fills its window.
     pub(super) fn begin(&mut self, likeness: Likeness, now: Instant) -> Span {
         if !self.classes.contains_key(&likeness) {
-            if self.classes.len().is_multiple_of(MOST_CLASSES) {
+            if self.classes.len().is_multiple_of(MAX_CLASSES) {
                 self.classes.retain(|_, class| class.open > 0);
             }
             self.firsts.begin(now);
         }
         let class = self.classes.entry(likeness).or_default();
         class.begin(now);
-        let least = Span(BUDGET.0 / self.firsts.window.max(NEW_CLASSES) as u64);
-        let expected = class.time.unwrap_or(self.firsts.time.unwrap_or_default().max(least));
+        let min = Span(BUDGET.0 / self.firsts.window.max(NEW_CLASSES) as u64);
+        let expected = class.time.unwrap_or(self.firsts.time.unwrap_or_default().max(min));
         if class.open < class.window { expected } else { BUDGET }
     }
 

@@ -29,14 +29,14 @@ impl Batch {
         self.waiters.push(BatchWaiter { origin, proto, local: false });
     }
 
-    /// Copies `most` further bytes into the entry, or all that are left.
+    /// Copies `max` further bytes into the entry, or all that are left.
     #[inline]
-    pub(in crate::replica) fn copy_shared(&mut self, mut most: usize) {
-        while most > 0 && !self.shared.is_empty() {
+    pub(in crate::replica) fn copy_shared(&mut self, mut max: usize) {
+        while max > 0 && !self.shared.is_empty() {
             self.entry.reserve(self.shared.len());
-            let part = self.shared.pop_front(most);
+            let part = self.shared.pop_front(max);
             self.entry.extend_from_slice(&part);
-            most -= part.len();
+            max -= part.len();
         }
     }
 }
@@ -44,9 +44,9 @@ impl Batch {
 impl Replica {
     /// Copies short operations at once, and cuts the batch for long ones.
     pub(in crate::replica) fn settle_shared(&mut self, config: &EngineConfig) {
-        let most = config.limits.entry_bytes;
-        if self.base.batch.shared.len() > most.max(ENOUGH.within(&config.limits)) {
-            self.cut_batch(most);
+        let max = config.limits.entry_bytes;
+        if self.base.batch.shared.len() > max.max(ENOUGH.within(&config.limits)) {
+            self.cut_batch(max);
         } else {
             self.base.batch.copy_shared(usize::MAX);
         }

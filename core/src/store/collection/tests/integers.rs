@@ -36,22 +36,22 @@ fn written(store: &mut Store, version: u64) -> Vec<u8> {
 /// grows or gets a word, and again after a snapshot.
 #[test]
 fn integers_give_the_results_of_text() {
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     let mut stores = [store(16), store(320)];
     let mut forms = Vec::new();
     for step in 1..=2000 {
-        let mut member = (chance.bits() >> chance.between(step / 40, 63)).to_string().into_bytes();
-        if chance.chance(1, 100) {
+        let mut member = (rng.bits() >> rng.between(step / 40, 63)).to_string().into_bytes();
+        if rng.chance(1, 100) {
             member.push(b'x');
         }
         let len = if step == 1 { 0 } else { items_of(&stores[0], Type::Set).len() };
         let is_put = len < 15 || step / 40 % 3 == 0;
-        if !is_put && chance.chance(3, 4) {
-            let rank = chance.up_to(len as u64 - 1) as usize;
+        if !is_put && rng.chance(3, 4) {
+            let rank = rng.up_to(len as u64 - 1) as usize;
             member = items_of(&stores[1], Type::Set).read_at(rank).expect("it exists").to_vec();
         }
-        let is_undone = step > 1 && chance.chance(1, 8);
-        let cursor = chance.bits() >> 31;
+        let is_undone = step > 1 && rng.chance(1, 8);
+        let cursor = rng.bits() >> 31;
         let [of_text, of_numbers] = stores.each_mut().map(|store| {
             store.open_journal(Version(step));
             store.save(key(&0));
@@ -129,9 +129,9 @@ fn lent_members_follow_each_change() {
 #[test]
 fn ids_of_nine_digits_take_four_bytes() {
     let mut store = Store::new(1);
-    let mut chance = Chance::new(Seed::from_number(1), 0);
+    let mut rng = Rng::new(Seed::from_number(1), 0);
     for step in 1..=500 {
-        let id = chance.between(100_000_000, 999_999_999).to_string();
+        let id = rng.between(100_000_000, 999_999_999).to_string();
         edit(&mut store, step, |set| set.put(id.as_bytes()));
     }
     let memory = items_of(&store, Type::Set).to_collection().memory();

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use crate::ids::{Key, Keyspace};
-use crate::rng::{Chance, Seed};
+use crate::rng::{Rng, Seed};
 use crate::store::collection::Form;
 use crate::store::collection::large::Large;
 use crate::store::{Edit, Field, Items, Layout, Rollback, Score, Store, Type, Version, score_of};
@@ -63,18 +63,18 @@ fn contents(store: &Store) -> Model {
     found
 }
 
-fn random_item(kind: Type, chance: &mut Chance) -> Vec<u8> {
-    let name = vec![chance.up_to(40) as u8; chance.up_to(3) as usize];
-    let long = chance.chance(1, 40);
-    let value = vec![chance.bits() as u8; chance.up_to(if long { 3000 } else { 9 }) as usize];
+fn random_item(kind: Type, rng: &mut Rng) -> Vec<u8> {
+    let name = vec![rng.up_to(40) as u8; rng.up_to(3) as usize];
+    let long = rng.chance(1, 40);
+    let value = vec![rng.bits() as u8; rng.up_to(if long { 3000 } else { 9 }) as usize];
     let mut item = Vec::new();
     match kind {
         Type::Hash => {
-            let expires_at = chance.chance(1, 3).then(|| WallTime(chance.between(1, 9)));
+            let expires_at = rng.chance(1, 3).then(|| WallTime(rng.between(1, 9)));
             Field { name: &name, value: &value, expires_at }.put(&mut item);
         }
         Type::SortedSet => {
-            let score = Score::new(f64::from(chance.up_to(7) as u32) - 3.5);
+            let score = Score::new(f64::from(rng.up_to(7) as u32) - 3.5);
             item.extend_from_slice(&score.0.to_be_bytes());
             item.extend_from_slice(&name);
         }
@@ -92,14 +92,14 @@ fn name_of(kind: Type, item: &[u8]) -> Vec<u8> {
 }
 
 /// Applies one random edit to all stores and to the model.
-fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    let name = chance.up_to(11) as u8;
+fn change(rng: &mut Rng, version: u64, stores: &mut [Store], model: &mut Model) {
+    let name = rng.up_to(11) as u8;
     let kind = kind_of(name);
     let items = model.entry(name).or_default();
-    let item = random_item(kind, chance);
-    let from = chance.up_to(items.len() as u64) as usize;
-    let what = chance.up_to(11);
-    let to = from + chance.up_to((items.len() - from) as u64).min(4) as usize;
+    let item = random_item(kind, rng);
+    let from = rng.up_to(items.len() as u64) as usize;
+    let what = rng.up_to(11);
+    let to = from + rng.up_to((items.len() - from) as u64).min(4) as usize;
     let mut run = |edit: &mut dyn FnMut(&mut Edit<'_>)| {
         for store in stores.iter_mut() {
             store.edit(key(&name), kind, None, Version(version), edit);
@@ -112,7 +112,7 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
             items.drain(from..to);
         }
         (Type::List, 3) => {
-            let ranks: Vec<_> = (from..items.len()).filter(|_| chance.chance(1, 4)).collect();
+            let ranks: Vec<_> = (from..items.len()).filter(|_| rng.chance(1, 4)).collect();
             run(&mut |edit| edit.remove_each(&ranks));
             ranks.iter().rev().for_each(|&rank| drop(items.remove(rank)));
         }
@@ -125,7 +125,7 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
             items.push(item);
         }
         (Type::List, _) => {
-            let at = [0, from, items.len()][chance.up_to(2) as usize];
+            let at = [0, from, items.len()][rng.up_to(2) as usize];
             run(&mut |edit| edit.insert_at(at, &item));
             items.insert(at, item);
         }
@@ -147,11 +147,11 @@ fn change(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
 }
 
 /// Removes fields that have ended from all stores, and from the model those that are gone.
-fn expire(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    let now = WallTime(chance.up_to(9));
-    let most = chance.between(1, 9) as u32;
+fn expire(rng: &mut Rng, version: u64, stores: &mut [Store], model: &mut Model) {
+    let now = WallTime(rng.up_to(9));
+    let max = rng.between(1, 9) as u32;
     for store in stores.iter_mut() {
-        assert_eq!(store.expire(now, most, Version(version)), 0, "no key has a deadline");
+        assert_eq!(store.expire(now, max, Version(version)), 0, "no key has a deadline");
     }
     let left = contents(&stores[0]);
     let mut ended = 0;
@@ -167,7 +167,7 @@ fn expire(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
         });
         !items.is_empty()
     });
-    assert_eq!(removed, ended.min(most));
+    assert_eq!(removed, ended.min(max));
     let hashes = model.iter().filter(|(name, _)| kind_of(**name) == Type::Hash);
     let deadlines = hashes.flat_map(|(_, items)| items).filter_map(|it| Field::of(it).expires_at);
     assert_eq!(stores[0].next_deadline(), deadlines.min());
@@ -176,15 +176,15 @@ fn expire(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut M
 #[test]
 fn collections_behave_like_their_models() {
     for (seed, mask) in [(1, u64::MAX), (2, u64::MAX), (3, 1 << 63), (4, 0)] {
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
         let mut stores = vec![masked_store(PAGE, mask), masked_store(1000, mask)];
         let mut model = Model::new();
         for step in 1..=4000 {
-            change(&mut chance, 2 * step, &mut stores, &mut model);
-            if chance.chance(1, 10) {
-                expire(&mut chance, 2 * step + 1, &mut stores, &mut model);
+            change(&mut rng, 2 * step, &mut stores, &mut model);
+            if rng.chance(1, 10) {
+                expire(&mut rng, 2 * step + 1, &mut stores, &mut model);
             }
-            let intact = stores[0].verify(&mut chance.up_to(900).try_into().expect("it fits"));
+            let intact = stores[0].verify(&mut rng.up_to(900).try_into().expect("it fits"));
             assert!(intact != Some(false), "unspoilt collections are intact");
             if step % 20 == 0 {
                 stores.iter().for_each(Store::check);
@@ -201,13 +201,13 @@ fn collections_behave_like_their_models() {
 #[test]
 fn a_snapshot_holds_collections_as_they_were() {
     for seed in 1..=4 {
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
         let mut stores = [store(PAGE)];
         let mut model = Model::new();
         for round in 0..12_u64 {
             let begun = round * 10_000;
             for step in 1..=200 {
-                change(&mut chance, begun + step, &mut stores, &mut model);
+                change(&mut rng, begun + step, &mut stores, &mut model);
             }
             let digest = stores[0].digest();
             let moment = model.clone();
@@ -221,9 +221,9 @@ fn a_snapshot_holds_collections_as_they_were() {
                 if done {
                     break;
                 }
-                for _ in 0..chance.up_to(6) {
+                for _ in 0..rng.up_to(6) {
                     step += 1;
-                    change(&mut chance, begun + step, &mut stores, &mut model);
+                    change(&mut rng, begun + step, &mut stores, &mut model);
                 }
             }
             assert_eq!(contents(&copy), moment);
@@ -235,12 +235,12 @@ fn a_snapshot_holds_collections_as_they_were() {
 }
 
 /// Changes keys in ways that the journal does not notice.
-fn change_key(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
-    let name = chance.up_to(11) as u8;
+fn change_key(rng: &mut Rng, version: u64, stores: &mut [Store], model: &mut Model) {
+    let name = rng.up_to(11) as u8;
     let version = Version(version);
     let twin = (name + KINDS.len() as u8) % 12;
-    let ends = chance.chance(1, 2).then(|| WallTime(chance.between(1, 9)));
-    match (chance.up_to(2), model.get(&name).cloned()) {
+    let ends = rng.chance(1, 2).then(|| WallTime(rng.between(1, 9)));
+    match (rng.up_to(2), model.get(&name).cloned()) {
         (0, _) => {
             for store in &mut *stores {
                 _ = store.remove(key(&name), version);
@@ -259,27 +259,27 @@ fn change_key(chance: &mut Chance, version: u64, stores: &mut [Store], model: &m
 
 /// Makes a write with some savepoints, and keeps it, undoes its last part, or undoes all of it.
 /// Only the first store notes patches.
-fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], model: &mut Model) {
+fn write_with_journal(rng: &mut Rng, version: u64, stores: &mut [Store], model: &mut Model) {
     for store in &mut *stores {
         store.open_journal(Version(version));
     }
     stores[1].forbid_patches();
-    let rollback = if chance.chance(1, 3) { Rollback::Rewrite } else { Rollback::Exact };
+    let rollback = if rng.chance(1, 3) { Rollback::Rewrite } else { Rollback::Exact };
     let digest = stores[0].digest();
     let at_start = model.clone();
     let mut at_savepoint = Model::new();
-    for _ in 0..chance.between(1, 2) {
+    for _ in 0..rng.between(1, 2) {
         at_savepoint.clone_from(model);
         for store in stores.iter_mut() {
             store.set_savepoint();
             (0..12).for_each(|name| assert!(store.save(key(&name))));
         }
-        for _ in 0..chance.up_to(25) {
-            let write = if chance.chance(1, 15) { change_key } else { change };
-            write(chance, version, stores, model);
+        for _ in 0..rng.up_to(25) {
+            let write = if rng.chance(1, 15) { change_key } else { change };
+            write(rng, version, stores, model);
         }
     }
-    match chance.up_to(2) {
+    match rng.up_to(2) {
         0 => {}
         1 => {
             for store in stores.iter_mut() {
@@ -303,7 +303,7 @@ fn write_with_journal(chance: &mut Chance, version: u64, stores: &mut [Store], m
 #[test]
 fn patches_undo_a_write_as_copied_pages_do() {
     for (seed, page) in [(1, PAGE), (2, 300), (3, 1000)] {
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
         let mut stores = [store(page), store(page)];
         let mut model = Model::new();
         for store in &mut stores {
@@ -312,15 +312,15 @@ fn patches_undo_a_write_as_copied_pages_do() {
         for round in 0..120 {
             let moment = 100 * round + 20;
             for version in moment - 19..=moment {
-                change(&mut chance, version, &mut stores, &mut model);
+                change(&mut rng, version, &mut stores, &mut model);
             }
             let digest = stores[0].digest();
-            let has_snapshot = chance.chance(1, 3);
+            let has_snapshot = rng.chance(1, 3);
             if has_snapshot {
                 stores[0].begin_snapshot(Version(moment));
             }
             for version in [moment + 1, moment + 2] {
-                write_with_journal(&mut chance, version, &mut stores, &mut model);
+                write_with_journal(&mut rng, version, &mut stores, &mut model);
             }
             stores.iter().for_each(Store::check);
             assert_eq!(contents(&stores[0]), model);
@@ -368,7 +368,7 @@ fn spoilt_collections_are_found() {
     for (name, elements) in [(0, 3), (0, 300), (1, 3), (1, 300), (2, 3), (2, 300)] {
         for rehash in [false, true] {
             let mut store = store(PAGE);
-            let mut chance = Chance::new(Seed::from_number(1), 0);
+            let mut rng = Rng::new(Seed::from_number(1), 0);
             let kind = kind_of(name);
             store.edit(key(&name), kind, None, Version(1), &mut |edit| {
                 for number in 0..elements {
@@ -387,7 +387,7 @@ fn spoilt_collections_are_found() {
             });
             assert!(store.spoil(key(&name), rehash));
             let intact = loop {
-                let mut budget = chance.between(1, 500) as usize;
+                let mut budget = rng.between(1, 500) as usize;
                 if let Some(intact) = store.verify(&mut budget) {
                     break intact;
                 }
@@ -497,13 +497,13 @@ fn reloaded(source: &mut Store, page: usize, version: Version) -> Store {
 #[test]
 fn medium_collections_give_the_results_of_large_ones() {
     for (kind, page) in [(Type::Set, 320), (Type::Hash, 320), (Type::SortedSet, 1280)] {
-        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let mut rng = Rng::new(Seed::from_number(1), 0);
         let mut stores = [store(16), store(page)];
         let mut model = BTreeMap::new();
         let mut forms = Vec::new();
         for step in 1..=1000 {
-            let name = format!("m{}", 100_000 + chance.up_to(70) - step / 500 * 5);
-            let item = item_with(kind, &name, chance.up_to(12) as u32);
+            let name = format!("m{}", 100_000 + rng.up_to(70) - step / 500 * 5);
+            let item = item_with(kind, &name, rng.up_to(12) as u32);
             let is_put = model.len() < 15 || step / 250 % 2 == 0;
             for store in &mut stores {
                 store.edit(key(&0), kind, None, Version(step), &mut |edit| {
@@ -525,7 +525,7 @@ fn medium_collections_give_the_results_of_large_ones() {
             let [large, other] = stores.each_ref().map(|store| items_of(store, kind));
             assert_eq!((other, other.len()), (large, model.len()));
             assert_eq!(scan_steps(other), scan_steps(large));
-            for from in [0, chance.bits() >> 32, 1 << 32] {
+            for from in [0, rng.bits() >> 32, 1 << 32] {
                 assert!(other.by_hash(42, from).eq(large.by_hash(42, from)));
             }
             let five = Score::new(5.0).0;

@@ -38,12 +38,12 @@ pub(super) struct Decoder {
     /// The sender of the current frame.
     from: NodeId,
     /// The number and the start of a long frame from each sender.
-    pieces: BTreeMap<NodeId, (u64, Vec<u8>)>,
+    fragments: BTreeMap<NodeId, (u64, Vec<u8>)>,
 }
 
 impl Decoder {
     pub(super) fn new(node: NodeId, level: u8) -> Self {
-        Self { node, level, from: node, pieces: BTreeMap::new() }
+        Self { node, level, from: node, fragments: BTreeMap::new() }
     }
 
     pub(super) fn frame(&mut self, from: NodeId, frame: &[u8]) -> Read {
@@ -131,13 +131,13 @@ impl Decoder {
             Field::Relayed => {
                 let from = reader.u32()?;
                 let to = reader.u32()?;
-                let _life = reader.u64()?;
+                let _boot = reader.u64()?;
                 let frame = reader.bytes()?;
                 if to == self.node.0 {
                     self.frame(NodeId(from), frame)?;
                 }
             }
-            Field::Piece => self.piece(reader)?,
+            Field::Fragment => self.fragment(reader)?,
         }
         Ok(())
     }
@@ -146,22 +146,22 @@ impl Decoder {
         (0..count).try_for_each(|_| self.fields(item, reader))
     }
 
-    fn piece(&mut self, reader: &mut Reader<'_>) -> Read {
+    fn fragment(&mut self, reader: &mut Reader<'_>) -> Read {
         let number = reader.u64()?;
         let offset = reader.u64()?;
         let is_last = reader.u8()? == 1;
         let bytes = reader.bytes()?;
-        let start = self.pieces.remove(&self.from).filter(|it| it.0 == number && offset > 0);
+        let start = self.fragments.remove(&self.from).filter(|it| it.0 == number && offset > 0);
         let (_, mut frame) = start.unwrap_or_default();
         if frame.len() as u64 != offset {
-            // The way to a relay has lost or reordered a piece.
+            // The way to a relay has lost or reordered a fragment.
             return Ok(());
         }
         frame.extend(bytes);
         if !is_last {
-            self.pieces.insert(self.from, (number, frame));
+            self.fragments.insert(self.from, (number, frame));
         } else if !kind_of_frame(&frame).is_empty() {
-            // Its checksum shows that all pieces are from one run of the sender.
+            // Its checksum shows that all fragments are from one run of the sender.
             self.frame(self.from, &frame)?;
         }
         Ok(())

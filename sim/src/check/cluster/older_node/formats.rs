@@ -4,8 +4,8 @@
 //! changes. A new message, operation or field gets a new row, with the newest level.
 
 use Field::{
-    Bytes, Command, Each, Fixed, IfAny, IfSet, List, Logged, OneOf, Partitioning, Piece, Relayed,
-    Rest, Rows, Short, Within,
+    Bytes, Command, Each, Fixed, Fragment, IfAny, IfSet, List, Logged, OneOf, Partitioning,
+    Relayed, Rest, Rows, Short, Within,
 };
 
 /// A part of a format. Numbers are little-endian.
@@ -43,8 +43,8 @@ pub(super) enum Field {
     Logged,
     /// A frame with its sender and receiver.
     Relayed,
-    /// A piece of a long frame.
-    Piece,
+    /// A fragment of a long frame.
+    Fragment,
 }
 
 pub(super) type Format = &'static [Field];
@@ -69,12 +69,12 @@ const MESSAGES: &[Variant] = &[
     ([12, 12], 0, &[Fixed(12)]),     // Resigned
     ([13, 13], 0, &[Fixed(29)]),     // Digest
     ([14, 14], 0, &[Fixed(44), IfSet(1, &[Fixed(24)]), Fixed(3), Within(&[Command])]), // Forward
-    ([15, 15], 0, &[Fixed(28), OneOf("fate", FATES), Fixed(12), Bytes]), // Answer
+    ([15, 15], 0, &[Fixed(28), OneOf("fate", FATES), Fixed(12), Bytes]), // ForwardReply
     ([18, 18], 0, &[Fixed(5)]),      // Blank
     ([19, 19], 0, &[]),              // AskUsers
     ([20, 20], 0, &[Fixed(13), QUESTION]),
     ([22, 22], 0, &[Relayed]),
-    ([23, 23], 0, &[Piece]),
+    ([23, 23], 0, &[Fragment]),
     ([24, 24], 0, &[Fixed(13), OneOf("finding", FINDINGS)]),
     ([25, 25], 0, &[Fixed(12)]),               // AskSubscribers
     ([26, 26], 0, &[Fixed(20), Bytes]),        // Subscribers
@@ -85,11 +85,11 @@ const MESSAGES: &[Variant] = &[
     ([31, 31], 0, &[Within(RING_CHANGES)]),
     ([32, 32], 1, &[VERSION, Fixed(4), OneOf("eventual message", EVENTUAL)]),
     ([33, 33], 1, &[Bytes]),                            // StoredUsers
-    ([34, 34], 5, &[POLICY, Fixed(72)]),                // Room
+    ([34, 34], 5, &[POLICY, Fixed(72)]),                // Headroom
     ([36, 36], 12, &[Fixed(1)]),                        // PauseReplies
     ([37, 37], 12, &[Fixed(4), Rest]),                  // Withdrawn
     ([39, 39], 13, &[Fixed(8)]),                        // Crowded
-    ([40, 40], 14, &[POLICY, Fixed(88)]),               // Room with its serial
+    ([40, 40], 14, &[POLICY, Fixed(88)]),               // Headroom with its serial
     ([41, 41], 14, &[Fixed(24), Bytes]),                // Audience
     ([42, 42], 14, &[]),                                // AskAudience
     ([43, 43], 14, &[Rest]),                            // Leading
@@ -170,9 +170,9 @@ const QUESTION: Field = OneOf(
 
 const ORDERS: &[Variant] = &[
     ([0, 0], 12, &[Fixed(20), Bytes, Within(&[CALLS])]), // Round
-    ([1, 4], 12, &[Fixed(20), Bytes, Within(&[PIECE])]), // Finish, Probe, Remind, Continue
+    ([1, 4], 12, &[Fixed(20), Bytes, Within(&[WRITE_SET])]), // Finish, Probe, Remind, Continue
 ];
-const PIECE: Field = IfAny(&[Fixed(8), CALLS]);
+const WRITE_SET: Field = IfAny(&[Fixed(8), CALLS]);
 const CALLS: Field = Each(&[OneOf("action of a call", ACTIONS), Bytes]);
 const ACTIONS: &[Variant] = &[
     ([0, 1], 12, CALLED_COMMAND), // Run, Try
@@ -230,9 +230,9 @@ const EVENTUAL: &[Variant] = &[
     ([2, 2], 1, &[Within(&[OneOf("batch version", &[([0, 0], 12, &[Rest]), ([1, 1], 1, BATCH)])])]),
     ([3, 3], 1, &[Fixed(16)]),                           // BatchReply
     ([4, 4], 1, &[Fixed(34), Bytes]),                    // Summary
-    ([5, 5], 1, &[Fixed(16), Within(&[VERSION, Rest])]), // AskPiece
-    ([6, 6], 1, &[Fixed(8), Within(&[VERSION, Rest])]),  // PieceOfRange
-    ([7, 7], 1, &[Fixed(9)]),                            // NoPiece
+    ([5, 5], 1, &[Fixed(16), Within(&[VERSION, Rest])]), // AskChunk
+    ([6, 6], 1, &[Fixed(8), Within(&[VERSION, Rest])]),  // ChunkOfRange
+    ([7, 7], 1, &[Fixed(9)]),                            // NoChunk
     ([8, 8], 1, &[Fixed(24)]),                           // Receipt
     ([9, 9], 1, &[]),                                    // WriterLost
     ([10, 10], 14, &[Fixed(16)]),                        // WriterLeft
@@ -260,8 +260,8 @@ const OPERATION: Field = OneOf(
         ([33, 33], 12, &[]),                           // TraceRemovals
         ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
         ([35, 35], 12, &[Fixed(4)]),                   // Retention
-        ([37, 37], 12, &[Fixed(16), PIECE]),           // Finish
-        ([38, 38], 12, &[Fixed(20), PIECE]),           // Keep
+        ([37, 37], 12, &[Fixed(16), WRITE_SET]),       // Finish
+        ([38, 38], 12, &[Fixed(20), WRITE_SET]),       // Keep
         ([36, 39], 12, &[Rest]),                       // Lock, Reply
         ([40, 40], 13, &[Fixed(9), KEYSPACE, Logged]), // The same as 34, for all growth
         ([41, 41], 14, &[Rest]),                       // Audience

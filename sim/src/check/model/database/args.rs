@@ -64,9 +64,9 @@ impl<'a> Args<'a> {
         integer(self.word()?).ok_or(NOT_INTEGER)
     }
 
-    /// A number from `least` on. All others get this error.
-    pub(super) fn at_least(&mut self, least: i64, error: &'static str) -> Parsed<usize> {
-        let number = integer(self.word()?).filter(|number| *number >= least);
+    /// A number from `min` on. All others get this error.
+    pub(super) fn at_least(&mut self, min: i64, error: &'static str) -> Parsed<usize> {
+        let number = integer(self.word()?).filter(|number| *number >= min);
         number.and_then(|number| number.try_into().ok()).ok_or(error)
     }
 

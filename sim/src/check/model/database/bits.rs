@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::args::{Args, Parsed, SYNTAX, integer, offsets, require};
-use super::{Answer, Bytes, Commands, Keys, Outcome};
+use super::{Bytes, Commands, Expected, Keys, Outcome};
 
 pub(super) const COMMANDS: Commands = &[
     ("bitcount", count),
@@ -37,7 +37,7 @@ fn offset(text: &[u8], width: usize) -> Parsed<usize> {
 fn get(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let at = offset(args.word()?, 1)?;
-    Ok(Answer::flag(bit(&keys.get::<Bytes>(name)?, at)))
+    Ok(Expected::flag(bit(&keys.get::<Bytes>(name)?, at)))
 }
 
 fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -48,7 +48,7 @@ fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let old = bit(&bytes, at);
     put_bit(&mut bytes, at, is_set);
     keys.update(name, bytes);
-    Ok(Answer::flag(old))
+    Ok(Expected::flag(old))
 }
 
 /// The bits from `start` to `stop`, which count bytes or bits.
@@ -66,7 +66,7 @@ fn count(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let bytes = keys.get::<Bytes>(name)?;
     let is_reversed = ends.1 < ends.0 && ends.0 < 0;
     let set = bits_in(&bytes, ends, in_bytes).filter(|at| bit(&bytes, *at) && !is_reversed);
-    Ok(Answer::count(set.count()))
+    Ok(Expected::count(set.count()))
 }
 
 fn position(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -78,12 +78,12 @@ fn position(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let stop = (!args.is_empty()).then(|| args.integer());
     let in_bytes = args.is_empty() || args.either("BYTE", "BIT")?;
     let stop = stop.transpose()?;
-    let Some(bytes) = keys.find::<Bytes>(name)? else { return Ok(Answer::Integer(-wanted)) };
+    let Some(bytes) = keys.find::<Bytes>(name)? else { return Ok(Expected::Integer(-wanted)) };
     let mut range = bits_in(&bytes, (start, stop.unwrap_or(-1)), in_bytes);
     // Without an end, zeros follow the string.
     range.end += usize::from(stop.is_none() && !range.is_empty());
     let found = range.find(|at| i64::from(bit(&bytes, *at)) == wanted);
-    Ok(found.map_or(Answer::Integer(-1), Answer::count))
+    Ok(found.map_or(Expected::Integer(-1), Expected::count))
 }
 
 fn combine(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -114,7 +114,7 @@ fn combine(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     if len > 0 {
         keys.replace(target, result);
     }
-    Ok(Answer::count(len))
+    Ok(Expected::count(len))
 }
 
 /// One operation of BITFIELD.
@@ -150,27 +150,27 @@ impl Access {
         })
     }
 
-    fn run(&self, bytes: &mut Bytes) -> Answer {
+    fn run(&self, bytes: &mut Bytes) -> Expected {
         let size = 1_i128 << self.bits.len();
-        let least = if self.is_signed { -size / 2 } else { 0 };
-        let wrap = |number: i128| (number - least).rem_euclid(size) + least;
+        let min = if self.is_signed { -size / 2 } else { 0 };
+        let wrap = |number: i128| (number - min).rem_euclid(size) + min;
         let old = wrap(self.bits.clone().fold(0, |sum, at| 2 * sum + i128::from(bit(bytes, at))));
         let wanted = match self.operation.as_str() {
-            "GET" => return Answer::Integer(old as i64),
+            "GET" => return Expected::Integer(old as i64),
             // Redis takes a negative number for a large one.
             "SET" if !self.is_signed => self.number.rem_euclid(1 << 64),
             "SET" => self.number,
             _ => old + self.number,
         };
         let new = match self.overflow.as_str() {
-            "SAT" => wanted.clamp(least, least + size - 1),
-            "FAIL" if wrap(wanted) != wanted => return Answer::Null,
+            "SAT" => wanted.clamp(min, min + size - 1),
+            "FAIL" if wrap(wanted) != wanted => return Expected::Null,
             _ => wrap(wanted),
         };
         for (shift, at) in self.bits.clone().rev().enumerate() {
             put_bit(bytes, at, new >> shift & 1 == 1);
         }
-        Answer::Integer(if self.operation == "SET" { old } else { new } as i64)
+        Expected::Integer(if self.operation == "SET" { old } else { new } as i64)
     }
 }
 
@@ -192,9 +192,9 @@ fn fields(mut args: Args<'_>, keys: &mut Keys<'_>, may_write: bool) -> Outcome {
     require(may_write || end.is_none(), "ERR BITFIELD_RO only supports the GET subcommand")?;
     let mut bytes: Bytes = keys.get(name)?;
     bytes.resize(bytes.len().max(end.unwrap_or(0).div_ceil(8)), 0);
-    let answer = Answer::array(accesses.iter().map(|access| access.run(&mut bytes)));
+    let reply = Expected::array(accesses.iter().map(|access| access.run(&mut bytes)));
     if end.is_some() {
         keys.update(name, bytes);
     }
-    Ok(answer)
+    Ok(reply)
 }

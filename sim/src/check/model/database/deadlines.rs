@@ -2,7 +2,7 @@
 
 use super::args::{Args, NOT_INTEGER, Parsed, SYNTAX, integer, require};
 use super::value::Hash;
-use super::{Answer, Bytes, Clock, Commands, Keys, Outcome};
+use super::{Bytes, Clock, Commands, Expected, Keys, Outcome};
 
 pub(super) const COMMANDS: Commands = &[
     ("expire", |args, keys| expire(args, keys, "EX")),
@@ -57,26 +57,26 @@ impl Clock {
     }
 
     /// A deadline in a unit; -1 for none. Seconds are rounded up from `1000 - rounding` ms on.
-    pub(super) fn show(self, deadline: Option<i64>, unit: &str, rounding: u64) -> Answer {
-        let Some(deadline) = deadline else { return Answer::Integer(-1) };
+    pub(super) fn show(self, deadline: Option<i64>, unit: &str, rounding: u64) -> Expected {
+        let Some(deadline) = deadline else { return Expected::Integer(-1) };
         let millis =
             deadline.saturating_sub(if unit.ends_with("AT") { self.skew } else { self.now });
         let seconds = ((millis.unsigned_abs() + rounding) / 1_000).cast_signed();
         let number = if millis_of(unit) == 1 { millis } else { seconds };
         match unit {
-            _ if self.is_exact => Answer::Integer(number),
-            "EX" | "PX" => Answer::Between(0, number),
+            _ if self.is_exact => Expected::Integer(number),
+            "EX" | "PX" => Expected::Between(0, number),
             // A script goes by the skew in the log, and other reads by the clocks of the nodes.
-            "PXAT" if self.shift != 0 => Answer::Integer(number),
-            "PXAT" => Answer::Shifted(deadline),
-            _ => Answer::Between(1, i64::MAX),
+            "PXAT" if self.shift != 0 => Expected::Integer(number),
+            "PXAT" => Expected::Shifted(deadline),
+            _ => Expected::Between(1, i64::MAX),
         }
     }
 
     /// The milliseconds since a time.
-    pub(super) fn since(self, time: i64) -> Answer {
+    pub(super) fn since(self, time: i64) -> Expected {
         let idle = (self.now - time).max(0);
-        if self.is_exact { Answer::Integer(idle) } else { Answer::Between(idle, i64::MAX) }
+        if self.is_exact { Expected::Integer(idle) } else { Expected::Between(idle, i64::MAX) }
     }
 }
 
@@ -104,23 +104,23 @@ fn expire(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
     require(!has("NX") || conditions.iter().all(|it| it == "NX"), "ERR NX and XX, GT or LT")?;
     require(!(has("GT") && has("LT")), "ERR GT and LT options at the same time")?;
     let deadline = keys.clock.deadline(unit, integer(number).ok_or(NOT_INTEGER)?)?;
-    let Some(item) = keys.item(name) else { return Ok(Answer::flag(false)) };
+    let Some(item) = keys.item(name) else { return Ok(Expected::flag(false)) };
     let sets = conditions.iter().all(|it| allows(it, item.deadline, deadline) == Ok(true));
     if sets {
         keys.set(name, item.value.clone(), Some(deadline));
     }
-    Ok(Answer::flag(sets))
+    Ok(Expected::flag(sets))
 }
 
 fn persist(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let item = keys.item(name).filter(|item| item.deadline.is_some());
-    Ok(Answer::flag(item.map(|item| keys.set(name, item.value.clone(), None)).is_some()))
+    Ok(Expected::flag(item.map(|item| keys.set(name, item.value.clone(), None)).is_some()))
 }
 
 fn show(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
     let item = keys.item(args.word()?);
-    Ok(item.map_or(Answer::Integer(-2), |item| keys.clock.show(item.deadline, unit, 500)))
+    Ok(item.map_or(Expected::Integer(-2), |item| keys.clock.show(item.deadline, unit, 500)))
 }
 
 /// `FIELDS count field...` at the end of a command. The texts of these errors are not those of
@@ -154,9 +154,9 @@ fn expire_fields(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome
     let (conditions, names) = conditional_fields(args).ok_or(either("ERR"))?;
     let deadline = deadline.map_err(either)?;
     let mut hash = hash?;
-    let mut answers = Vec::new();
+    let mut replies = Vec::new();
     for name in names {
-        answers.push(Answer::Integer(match hash.get_mut(name) {
+        replies.push(Expected::Integer(match hash.get_mut(name) {
             None => -2,
             Some(old)
                 if conditions.iter().any(|it| allows(it, old.deadline, deadline) == Ok(false)) =>
@@ -171,7 +171,7 @@ fn expire_fields(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome
         }));
     }
     keys.update(name, hash);
-    Ok(Answer::array(answers))
+    Ok(Expected::array(replies))
 }
 
 /// The hash and the fields of `key FIELDS count field...`.
@@ -184,17 +184,17 @@ fn hash_and_fields<'a>(mut args: Args<'a>, keys: &Keys<'_>) -> Parsed<(Hash, &'a
 
 fn persist_fields(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let (mut hash, names) = hash_and_fields(args, keys)?;
-    let answer = Answer::array(names.iter().map(|name| {
+    let reply = Expected::array(names.iter().map(|name| {
         let ended = hash.get_mut(name).map(|field| field.deadline.take());
-        Answer::Integer(ended.map_or(-2, |deadline| deadline.map_or(-1, |_| 1)))
+        Expected::Integer(ended.map_or(-2, |deadline| deadline.map_or(-1, |_| 1)))
     }));
     keys.update(args.word()?, hash);
-    Ok(answer)
+    Ok(reply)
 }
 
 fn show_fields(args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
     let (hash, names) = hash_and_fields(args, keys)?;
-    Ok(Answer::array(names.iter().map(|name| {
-        hash.get(name).map_or(Answer::Integer(-2), |it| keys.clock.show(it.deadline, unit, 999))
+    Ok(Expected::array(names.iter().map(|name| {
+        hash.get(name).map_or(Expected::Integer(-2), |it| keys.clock.show(it.deadline, unit, 999))
     })))
 }

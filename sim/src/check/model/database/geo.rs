@@ -2,13 +2,13 @@
 
 use super::args::{Args, Parsed, SYNTAX, float, require};
 use super::value::SortedSet;
-use super::{Answer, Bytes, Commands, Keys, Order, Outcome, Shape, sorted_sets};
+use super::{Bytes, Commands, Expected, Keys, Order, Outcome, Shape, sorted_sets};
 
 pub(super) const COMMANDS: Commands = &[
     ("geoadd", add),
     ("geodist", distance_of_members),
-    ("geohash", |args, keys| describe(args, keys, |place| Answer::bulk(place.text()))),
-    ("geopos", |args, keys| describe(args, keys, Point::answer)),
+    ("geohash", |args, keys| describe(args, keys, |place| Expected::bulk(place.text()))),
+    ("geopos", |args, keys| describe(args, keys, Point::reply)),
     ("georadius", |args, keys| search(args, keys, &["FROMLONLAT", "BYRADIUS"], Stores::ByOption)),
     ("georadius_ro", |args, keys| search(args, keys, &["FROMLONLAT", "BYRADIUS"], Stores::Never)),
     ("georadiusbymember", |args, keys| {
@@ -25,7 +25,7 @@ pub(super) const COMMANDS: Commands = &[
 ];
 
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
-const MOST_LATITUDE: f64 = 85.051_128_78;
+const MAX_LATITUDE: f64 = 85.051_128_78;
 /// The cells along each axis.
 const CELLS: f64 = 67_108_864.0;
 /// Distances are printed with four decimals.
@@ -40,28 +40,28 @@ impl Point {
     fn parse(args: &mut Args<'_>) -> Parsed<Self> {
         require(args.len() >= 2, SYNTAX)?;
         let point = Self(args.float()?, args.float()?);
-        let is_valid = point.0.abs() <= 180.0 && point.1.abs() <= MOST_LATITUDE;
+        let is_valid = point.0.abs() <= 180.0 && point.1.abs() <= MAX_LATITUDE;
         require(is_valid, "ERR invalid longitude,latitude pair").map(|()| point)
     }
 
-    /// The bits of both cells in turn, where latitudes reach up to `most`.
-    fn hash(self, most: f64) -> u64 {
-        let cell = |degrees: f64, most: f64| ((degrees + most) / (2.0 * most) * CELLS) as u64;
+    /// The bits of both cells in turn, where latitudes reach up to `max`.
+    fn hash(self, max: f64) -> u64 {
+        let cell = |degrees: f64, max: f64| ((degrees + max) / (2.0 * max) * CELLS) as u64;
         let x = cell(self.0, 180.0);
-        let y = cell(self.1, most);
+        let y = cell(self.1, max);
         (0..32).map(|bit| (x >> bit & 1) << (2 * bit + 1) | (y >> bit & 1) << (2 * bit)).sum()
     }
 
     /// The middle of the cell of a score; `None` if the score is no geohash.
     fn of(score: f64) -> Option<Self> {
-        let middle = |shift: u32, most: f64| {
+        let middle = |shift: u32, max: f64| {
             let cell: u64 = (0..26).map(|bit| (score as u64 >> (2 * bit + shift) & 1) << bit).sum();
-            let edge = |cell: u64| -most + cell as f64 / CELLS * (2.0 * most);
+            let edge = |cell: u64| -max + cell as f64 / CELLS * (2.0 * max);
             edge(cell).midpoint(edge(cell + 1))
         };
         (0.0..CELLS * CELLS)
             .contains(&score)
-            .then(|| Self(middle(1, 180.0), middle(0, MOST_LATITUDE)))
+            .then(|| Self(middle(1, 180.0), middle(0, MAX_LATITUDE)))
     }
 
     fn text(self) -> Bytes {
@@ -71,8 +71,8 @@ impl Point {
         (0..10).map(letter).chain(*b"0").collect()
     }
 
-    fn answer(self) -> Answer {
-        Answer::array([self.0, self.1].map(|degrees| Answer::Near(degrees, 1e-12)))
+    fn reply(self) -> Expected {
+        Expected::array([self.0, self.1].map(|degrees| Expected::Near(degrees, 1e-12)))
     }
 
     /// The point above the mean of some points in space.
@@ -121,16 +121,17 @@ fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(args.len().is_multiple_of(3) && !is_contradiction, SYNTAX)?;
     words.extend(options.into_iter().map(Bytes::from));
     while !args.is_empty() {
-        let score = Point::parse(&mut args)?.hash(MOST_LATITUDE);
+        let score = Point::parse(&mut args)?.hash(MAX_LATITUDE);
         words.extend([score.to_string().into(), args.word()?.to_vec()]);
     }
     sorted_sets::add(Args::new(&words), keys)
 }
 
-fn describe(mut args: Args<'_>, keys: &Keys<'_>, show: fn(Point) -> Answer) -> Outcome {
+fn describe(mut args: Args<'_>, keys: &Keys<'_>, show: fn(Point) -> Expected) -> Outcome {
     let set: SortedSet = keys.get(args.word()?)?;
-    Ok(Answer::array(args.rest().iter().map(|member| {
-        set.get(member).map_or(Answer::Null, |score| Point::of(*score).map_or(Answer::Any, show))
+    Ok(Expected::array(args.rest().iter().map(|member| {
+        set.get(member)
+            .map_or(Expected::Null, |score| Point::of(*score).map_or(Expected::Any, show))
     })))
 }
 
@@ -141,10 +142,11 @@ fn distance_of_members(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(args.len() <= 1, SYNTAX)?;
     let meters = if args.is_empty() { 1.0 } else { unit(&mut args)? };
     let set: SortedSet = keys.get(name)?;
-    let Some((one, other)) = set.get(one).zip(set.get(other)) else { return Ok(Answer::Null) };
+    let Some((one, other)) = set.get(one).zip(set.get(other)) else { return Ok(Expected::Null) };
     let points = Point::of(*one).zip(Point::of(*other));
-    Ok(points
-        .map_or(Answer::Any, |(one, other)| Answer::Near(one.distance(other) / meters, PRINTED)))
+    Ok(points.map_or(Expected::Any, |(one, other)| {
+        Expected::Near(one.distance(other) / meters, PRINTED)
+    }))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -245,15 +247,15 @@ impl<'a> Search<'a> {
         Some(found)
     }
 
-    fn row(&self, (member, score, point, distance): (Bytes, f64, Point, f64)) -> Vec<Answer> {
+    fn row(&self, (member, score, point, distance): (Bytes, f64, Point, f64)) -> Vec<Expected> {
         let details = [
-            ("WITHDIST", Answer::Near(distance, PRINTED)),
-            ("WITHHASH", Answer::Integer(score as i64)),
-            ("WITHCOORD", point.answer()),
+            ("WITHDIST", Expected::Near(distance, PRINTED)),
+            ("WITHHASH", Expected::Integer(score as i64)),
+            ("WITHCOORD", point.reply()),
         ];
-        let mut row = vec![Answer::Bulk(member)];
+        let mut row = vec![Expected::Bulk(member)];
         row.extend(details.into_iter().filter(|(option, _)| self.has(option)).map(|it| it.1));
-        if row.len() == 1 { row } else { vec![Answer::array(row)] }
+        if row.len() == 1 { row } else { vec![Expected::array(row)] }
     }
 }
 
@@ -291,7 +293,7 @@ fn search<'a>(
     require(is_unread || parts == [search.vertices.is_empty(); 2], "ERR")?;
     require(search.count.is_some() || !search.has("ANY"), "ERR the ANY argument requires COUNT")?;
     let Some(mut found) = search.find(&set) else {
-        return Ok(if search.target.is_some() { keys.unsure() } else { Answer::Any });
+        return Ok(if search.target.is_some() { keys.unsure() } else { Expected::Any });
     };
     let count = search.count.unwrap_or(usize::MAX).min(found.len());
     let has_ties = found.windows(2).any(|pair| (pair[0].3 - pair[1].3).abs() < 1e-6);
@@ -306,7 +308,7 @@ fn search<'a>(
         } else {
             Order::Different(count)
         };
-        return Ok(Answer::Rows(
+        return Ok(Expected::Rows(
             found.into_iter().map(|it| search.row(it)).collect(),
             order,
             Shape::Array,
@@ -315,5 +317,5 @@ fn search<'a>(
     // A stored distance may differ in its last digit.
     keys.is_unsure |= is_chosen || search.stores_distances && count > 0;
     keys.replace(target, found.into_iter().map(|it| (it.0, it.1)).collect::<SortedSet>());
-    Ok(Answer::count(count))
+    Ok(Expected::count(count))
 }

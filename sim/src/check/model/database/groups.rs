@@ -3,7 +3,7 @@
 use super::args::{Args, NO_KEY, Parsed, SYNTAX, require};
 use super::streams::{FIRST, LAST, Reading, bound, bounds, counted, id, served, shown};
 use super::{
-    Answer, Bytes, Clock, Commands, Consumer, ConsumerGroup, Id, Keys, Outcome, Pending, Stream,
+    Bytes, Clock, Commands, Consumer, ConsumerGroup, Expected, Id, Keys, Outcome, Pending, Stream,
 };
 
 pub(super) const COMMANDS: Commands = &[
@@ -86,7 +86,7 @@ impl Stream {
     }
 
     /// How far a group is, as XINFO shows it.
-    fn progress(&self, group: &ConsumerGroup) -> [(&'static str, Answer); 3] {
+    fn progress(&self, group: &ConsumerGroup) -> [(&'static str, Expected); 3] {
         let read = group.read.filter(|_| !self.has_gap_from(group.last));
         let lag = if self.added == 0 || self.entries.is_empty() {
             Some(0)
@@ -96,7 +96,7 @@ impl Stream {
             read.or_else(|| self.added_up_to(group.last))
                 .map(|read| self.added.saturating_sub(read))
         };
-        let known = |count: Option<u64>| count.map_or(Answer::Null, number);
+        let known = |count: Option<u64>| count.map_or(Expected::Null, number);
         [
             ("last-delivered-id", shown(group.last)),
             ("entries-read", known(group.read)),
@@ -105,8 +105,8 @@ impl Stream {
     }
 }
 
-fn number(count: u64) -> Answer {
-    Answer::Integer(count.cast_signed())
+fn number(count: u64) -> Expected {
+    Expected::Integer(count.cast_signed())
 }
 
 /// The options of CREATE and SETID: whether to make the stream, and the count of read entries.
@@ -140,7 +140,7 @@ fn create(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     };
     require(stream.groups.insert(name.to_vec(), group).is_none(), "BUSYGROUP")?;
     keys.update(key, stream);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -155,7 +155,7 @@ fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     };
     it.group.read = read.map(|read| read.min(it.stream.added));
     it.close(keys);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 fn destroy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -163,7 +163,7 @@ fn destroy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut stream = keys.find::<Stream>(key)?.ok_or(NEEDS_KEY)?;
     let existed = stream.groups.remove(args.word()?).is_some();
     keys.update(key, stream);
-    Ok(Answer::flag(existed))
+    Ok(Expected::flag(existed))
 }
 
 fn create_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -174,7 +174,7 @@ fn create_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         it.group.see(name, keys.clock.now);
     }
     it.close(keys);
-    Ok(Answer::flag(is_new))
+    Ok(Expected::flag(is_new))
 }
 
 fn delete_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -184,7 +184,7 @@ fn delete_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     it.group.consumers.remove(name);
     it.group.pending.retain(|_, pending| !pending.is_of(name));
     it.close(keys);
-    Ok(Answer::count(count))
+    Ok(Expected::count(count))
 }
 
 fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -206,7 +206,7 @@ fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         if let Some(min_idle) = min_idle {
             let entries = claim_and_deliver(&mut it, &reading, min_idle, now);
             rows.extend(
-                (!entries.is_empty()).then(|| vec![Answer::bulk(key), Answer::array(entries)]),
+                (!entries.is_empty()).then(|| vec![Expected::bulk(key), Expected::array(entries)]),
             );
             it.close(keys);
             continue;
@@ -224,7 +224,7 @@ fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             }
         }
         if after != LAST || !ids.is_empty() {
-            rows.push(vec![Answer::bulk(key), it.stream.listed(ids)]);
+            rows.push(vec![Expected::bulk(key), it.stream.listed(ids)]);
         }
         it.close(keys);
     }
@@ -237,7 +237,7 @@ fn claim_and_deliver(
     reading: &Reading<'_>,
     min_idle: i64,
     now: i64,
-) -> Vec<Answer> {
+) -> Vec<Expected> {
     let all = it.group.pending.iter().map(|(id, it)| (*id, it.idle(now).min(now), it.deliveries));
     let mut taken: Vec<_> = all
         .filter(|(id, idle, _)| *idle >= min_idle && it.stream.entries.contains_key(id))
@@ -252,8 +252,8 @@ fn claim_and_deliver(
     }
     let new = deliver(it, reading, reading.count - taken.len(), now);
     let row = |(id, idle, deliveries)| {
-        let fields = Answer::strings(&it.stream.entries[&id]);
-        Answer::array([shown(id), fields, Answer::Integer(idle), number(deliveries)])
+        let fields = Expected::strings(&it.stream.entries[&id]);
+        Expected::array([shown(id), fields, Expected::Integer(idle), number(deliveries)])
     };
     taken.into_iter().chain(new.into_iter().map(|id| (id, 0, 0))).map(row).collect()
 }
@@ -282,13 +282,13 @@ fn deliver(
 
 fn acknowledge(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut it = match Opened::new([args.word()?, args.word()?], keys, NO_GROUP) {
-        Err(NO_GROUP) => return Ok(Answer::Integer(0)),
+        Err(NO_GROUP) => return Ok(Expected::Integer(0)),
         opened => opened?,
     };
     let ids = args.rest().iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
     let count = ids.iter().filter_map(|id| it.group.pending.remove(id)).count();
     it.close(keys);
-    Ok(Answer::count(count))
+    Ok(Expected::count(count))
 }
 
 fn release(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -324,7 +324,7 @@ fn release(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             .insert(*id, Pending { owner: Bytes::new(), since: Pending::RELEASED, deliveries });
     }
     it.close(keys);
-    Ok(Answer::count(ids.len()))
+    Ok(Expected::count(ids.len()))
 }
 
 fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -340,30 +340,39 @@ fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let clock = keys.clock;
     let group = Opened::new(names, keys, NO_GROUP)?.group;
     if idle > 0 && !clock.is_exact {
-        return Ok(Answer::Any);
+        return Ok(Expected::Any);
     }
     let all = group.pending_of(args.word().ok());
     let listed = all.filter(|(id, it)| range.contains(id) && it.idle(clock.now) >= idle);
-    Ok(Answer::array(listed.take(count).map(|(id, it)| {
-        Answer::array([
+    Ok(Expected::array(listed.take(count).map(|(id, it)| {
+        Expected::array([
             shown(*id),
-            Answer::bulk(&it.owner),
-            if it.since == Pending::RELEASED { Answer::Integer(-1) } else { clock.since(it.since) },
+            Expected::bulk(&it.owner),
+            if it.since == Pending::RELEASED {
+                Expected::Integer(-1)
+            } else {
+                clock.since(it.since)
+            },
             number(it.deliveries),
         ])
     })))
 }
 
-fn summary(group: &ConsumerGroup) -> Answer {
+fn summary(group: &ConsumerGroup) -> Expected {
     let ids = || group.pending.keys().copied().map(shown);
     let Some((first, last)) = ids().next().zip(ids().next_back()) else {
-        return Answer::array([Answer::Integer(0), Answer::Null, Answer::Null, Answer::Null]);
+        return Expected::array([
+            Expected::Integer(0),
+            Expected::Null,
+            Expected::Null,
+            Expected::Null,
+        ]);
     };
     let counts = group.consumers.keys().map(|name| (name, group.pending_of(Some(name)).count()));
     let owners = counts.filter(|(_, count)| *count > 0);
     let owners =
-        owners.map(|(name, count)| Answer::strings([name.clone(), count.to_string().into()]));
-    Answer::array([Answer::count(group.pending.len()), first, last, Answer::array(owners)])
+        owners.map(|(name, count)| Expected::strings([name.clone(), count.to_string().into()]));
+    Expected::array([Expected::count(group.pending.len()), first, last, Expected::array(owners)])
 }
 
 /// How XCLAIM and XAUTOCLAIM take entries.
@@ -386,7 +395,7 @@ impl Claim {
     }
 
     /// Takes an entry if it is due, and returns it. One that is gone stops being pending.
-    fn take(&self, id: Id, Opened { stream, group, .. }: &mut Opened<'_>) -> Option<Answer> {
+    fn take(&self, id: Id, Opened { stream, group, .. }: &mut Opened<'_>) -> Option<Expected> {
         if !stream.entries.contains_key(&id) {
             return group.pending.remove(&id).and(None);
         }
@@ -426,9 +435,9 @@ fn claim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         }
     }
     it.group.see(&claim.owner, clock.now);
-    let answer = Answer::array(ids.into_iter().filter_map(|id| claim.take(id, &mut it)));
+    let reply = Expected::array(ids.into_iter().filter_map(|id| claim.take(id, &mut it)));
     it.close(keys);
-    Ok(answer)
+    Ok(reply)
 }
 
 fn claim_next(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -459,35 +468,35 @@ fn claim_next(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         }
     }
     it.close(keys);
-    Ok(Answer::array([
+    Ok(Expected::array([
         shown(rest.next().unwrap_or(FIRST)),
-        Answer::array(taken),
-        Answer::array(gone),
+        Expected::array(taken),
+        Expected::array(gone),
     ]))
 }
 
 fn describe_consumers(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let group = Opened::new([args.word()?, args.word()?], keys, NO_KEY)?.group;
     let clock = keys.clock;
-    Ok(Answer::array(group.consumers.iter().map(|(name, consumer)| {
-        Answer::map([
-            ("name", Answer::bulk(name)),
-            ("pending", Answer::count(group.pending_of(Some(name)).count())),
+    Ok(Expected::array(group.consumers.iter().map(|(name, consumer)| {
+        Expected::map([
+            ("name", Expected::bulk(name)),
+            ("pending", Expected::count(group.pending_of(Some(name)).count())),
             ("idle", clock.since(consumer.seen)),
-            ("inactive", consumer.active.map_or(Answer::Integer(-1), |at| clock.since(at))),
+            ("inactive", consumer.active.map_or(Expected::Integer(-1), |at| clock.since(at))),
         ])
     })))
 }
 
 fn describe_groups(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let stream = keys.find::<Stream>(args.word()?)?.ok_or(NO_KEY)?;
-    Ok(Answer::array(stream.groups.iter().map(|(name, group)| {
+    Ok(Expected::array(stream.groups.iter().map(|(name, group)| {
         let counts = [
-            ("name", Answer::bulk(name)),
-            ("consumers", Answer::count(group.consumers.len())),
-            ("pending", Answer::count(group.pending.len())),
+            ("name", Expected::bulk(name)),
+            ("consumers", Expected::count(group.consumers.len())),
+            ("pending", Expected::count(group.pending.len())),
         ];
-        Answer::map(counts.into_iter().chain(stream.progress(group)))
+        Expected::map(counts.into_iter().chain(stream.progress(group)))
     })))
 }
 
@@ -496,60 +505,60 @@ fn describe_stream(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let is_full = args.take("FULL");
     let count = if is_full && args.len() == 2 && args.take("COUNT") { args.integer()? } else { 10 };
     require(args.is_empty(), "ERR unknown subcommand or wrong number of arguments")?;
-    let most = if count == 0 { usize::MAX } else { count.try_into().unwrap_or(10) };
+    let max = if count == 0 { usize::MAX } else { count.try_into().unwrap_or(10) };
     let len = stream.entries.len();
     let ids = || stream.entries.keys().copied();
     let mut fields = vec![
-        ("length", Answer::count(len)),
-        ("radix-tree-keys", Answer::count(len.div_ceil(100))),
-        ("radix-tree-nodes", Answer::count(len.div_ceil(100) + 1)),
+        ("length", Expected::count(len)),
+        ("radix-tree-keys", Expected::count(len.div_ceil(100))),
+        ("radix-tree-nodes", Expected::count(len.div_ceil(100) + 1)),
         ("last-generated-id", shown(stream.last)),
         ("max-deleted-entry-id", shown(stream.deleted)),
         ("entries-added", number(stream.added)),
         ("recorded-first-entry-id", shown(stream.first())),
     ];
     if is_full {
-        let groups = stream.groups.iter().map(|it| whole_group(&stream, it, most, keys.clock));
+        let groups = stream.groups.iter().map(|it| whole_group(&stream, it, max, keys.clock));
         fields.extend([
-            ("entries", stream.listed(ids().take(most))),
-            ("groups", Answer::array(groups)),
+            ("entries", stream.listed(ids().take(max))),
+            ("groups", Expected::array(groups)),
         ]);
     } else {
-        let entry = |id: Option<Id>| id.map_or(Answer::Null, |id| stream.entry(id));
-        fields.push(("groups", Answer::count(stream.groups.len())));
+        let entry = |id: Option<Id>| id.map_or(Expected::Null, |id| stream.entry(id));
+        fields.push(("groups", Expected::count(stream.groups.len())));
         fields.extend([
             ("first-entry", entry(ids().next())),
             ("last-entry", entry(ids().next_back())),
         ]);
     }
-    Ok(Answer::map(fields))
+    Ok(Expected::map(fields))
 }
 
 /// A group with its consumers, and at most this many pending entries of each.
 fn whole_group(
     stream: &Stream,
     (name, group): (&Bytes, &ConsumerGroup),
-    most: usize,
+    max: usize,
     clock: Clock,
-) -> Answer {
-    let unix_time = |time: i64| Answer::Integer(time.saturating_sub(clock.skew).max(0));
+) -> Expected {
+    let unix_time = |time: i64| Expected::Integer(time.saturating_sub(clock.skew).max(0));
     let pending = |consumer: Option<&[u8]>| {
-        let listed = group.pending_of(consumer).take(most).map(|(id, it)| {
-            let owner = consumer.is_none().then(|| Answer::bulk(&it.owner));
+        let listed = group.pending_of(consumer).take(max).map(|(id, it)| {
+            let owner = consumer.is_none().then(|| Expected::bulk(&it.owner));
             let times = [unix_time(it.since), number(it.deliveries)];
-            Answer::array([shown(*id)].into_iter().chain(owner).chain(times))
+            Expected::array([shown(*id)].into_iter().chain(owner).chain(times))
         });
-        let count = Answer::count(group.pending_of(consumer).count());
-        [("pel-count", count), ("pending", Answer::array(listed))]
+        let count = Expected::count(group.pending_of(consumer).count());
+        [("pel-count", count), ("pending", Expected::array(listed))]
     };
     let consumers = group.consumers.iter().map(|(name, consumer)| {
         let facts = [
-            ("name", Answer::bulk(name)),
+            ("name", Expected::bulk(name)),
             ("seen-time", unix_time(consumer.seen)),
-            ("active-time", consumer.active.map_or(Answer::Integer(-1), unix_time)),
+            ("active-time", consumer.active.map_or(Expected::Integer(-1), unix_time)),
         ];
-        Answer::map(facts.into_iter().chain(pending(Some(name))))
+        Expected::map(facts.into_iter().chain(pending(Some(name))))
     });
-    let start = [("name", Answer::bulk(name))].into_iter().chain(stream.progress(group));
-    Answer::map(start.chain(pending(None)).chain([("consumers", Answer::array(consumers))]))
+    let start = [("name", Expected::bulk(name))].into_iter().chain(stream.progress(group));
+    Expected::map(start.chain(pending(None)).chain([("consumers", Expected::array(consumers))]))
 }

@@ -4,29 +4,29 @@ use super::args::{ARITY, Args, Parsed, SYNTAX, float, integer, require};
 use super::deadlines::{UNITS, fields};
 use super::strings::sum_of_floats;
 use super::value::Hash;
-use super::{Answer, Bytes, Clock, Commands, Field, Keys, Outcome, Shape};
+use super::{Bytes, Clock, Commands, Expected, Field, Keys, Outcome, Shape};
 
 pub(super) const COMMANDS: Commands = &[
     ("hdel", delete),
-    ("hexists", |args, keys| Ok(Answer::flag(value(args, keys)?.is_some()))),
-    ("hget", |args, keys| Ok(Answer::maybe(value(args, keys)?))),
-    ("hgetall", |args, keys| Ok(Answer::unordered(rows(args, keys, 0..2)?, Shape::Map))),
+    ("hexists", |args, keys| Ok(Expected::flag(value(args, keys)?.is_some()))),
+    ("hget", |args, keys| Ok(Expected::maybe(value(args, keys)?))),
+    ("hgetall", |args, keys| Ok(Expected::unordered(rows(args, keys, 0..2)?, Shape::Map))),
     ("hgetdel", get_and_delete),
     ("hgetex", get_and_expire),
     ("hincrby", add),
     ("hincrbyfloat", add_float),
-    ("hkeys", |args, keys| Ok(Answer::unordered(rows(args, keys, 0..1)?, Shape::Array))),
-    ("hlen", |mut args, keys| Ok(Answer::count(keys.get::<Hash>(args.word()?)?.len()))),
+    ("hkeys", |args, keys| Ok(Expected::unordered(rows(args, keys, 0..1)?, Shape::Array))),
+    ("hlen", |mut args, keys| Ok(Expected::count(keys.get::<Hash>(args.word()?)?.len()))),
     ("hmget", get_many),
-    ("hmset", |args, keys| set(args, keys).map(|_| Answer::OK)),
+    ("hmset", |args, keys| set(args, keys).map(|_| Expected::OK)),
     ("hrandfield", random),
     ("hset", set),
     ("hsetex", set_and_expire),
     ("hsetnx", |args, keys| {
-        if value(args, keys)?.is_some() { Ok(Answer::flag(false)) } else { set(args, keys) }
+        if value(args, keys)?.is_some() { Ok(Expected::flag(false)) } else { set(args, keys) }
     }),
-    ("hstrlen", |args, keys| Ok(Answer::count(value(args, keys)?.unwrap_or_default().len()))),
-    ("hvals", |args, keys| Ok(Answer::unordered(rows(args, keys, 1..2)?, Shape::Array))),
+    ("hstrlen", |args, keys| Ok(Expected::count(value(args, keys)?.unwrap_or_default().len()))),
+    ("hvals", |args, keys| Ok(Expected::unordered(rows(args, keys, 1..2)?, Shape::Array))),
 ];
 
 /// The value of `key field`.
@@ -39,17 +39,17 @@ fn rows(
     mut args: Args<'_>,
     keys: &Keys<'_>,
     columns: std::ops::Range<usize>,
-) -> Parsed<Vec<Vec<Answer>>> {
+) -> Parsed<Vec<Vec<Expected>>> {
     let row = |(name, field): (Bytes, Field)| {
-        [name, field.value].map(Answer::Bulk)[columns.clone()].to_vec()
+        [name, field.value].map(Expected::Bulk)[columns.clone()].to_vec()
     };
     Ok(keys.get::<Hash>(args.word()?)?.into_iter().map(row).collect())
 }
 
 fn get_many(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let hash: Hash = keys.get(args.word()?)?;
-    Ok(Answer::array(
-        args.rest().iter().map(|name| Answer::maybe(hash.get(name).map(|it| &it.value))),
+    Ok(Expected::array(
+        args.rest().iter().map(|name| Expected::maybe(hash.get(name).map(|it| &it.value))),
     ))
 }
 
@@ -63,7 +63,7 @@ fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     }
     let added = hash.len() - before;
     keys.update(name, hash);
-    Ok(Answer::count(added))
+    Ok(Expected::count(added))
 }
 
 fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -71,7 +71,7 @@ fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut hash: Hash = keys.get(name)?;
     let removed = args.rest().iter().filter_map(|field| hash.remove(field)).count();
     keys.update(name, hash);
-    Ok(Answer::count(removed))
+    Ok(Expected::count(removed))
 }
 
 /// Changes the value of `key field`, and keeps its deadline.
@@ -90,7 +90,7 @@ fn add(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let old = value(args, keys)?.map_or(Some(0), |old| integer(&old));
     let sum = old.ok_or("ERR hash value is not an integer")?.checked_add(number);
     let sum = sum.ok_or("ERR increment or decrement would overflow")?;
-    change(args, sum.to_string().into(), keys).map(|()| Answer::Integer(sum))
+    change(args, sum.to_string().into(), keys).map(|()| Expected::Integer(sum))
 }
 
 fn add_float(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -99,17 +99,17 @@ fn add_float(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let old = value(args, keys)?.unwrap_or_else(|| "0".into());
     float(&old).ok_or("ERR hash value is not a float")?;
     let Some(sum) = sum_of_floats(&old, &number[0])? else { return Ok(keys.unsure()) };
-    change(args, sum.clone(), keys).map(|()| Answer::Bulk(sum))
+    change(args, sum.clone(), keys).map(|()| Expected::Bulk(sum))
 }
 
 fn random(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut options = Args::new(&args.rest()[1..]);
     if options.is_empty() {
-        return Ok(Answer::any_of(keys.get::<Hash>(&args.rest()[0])?.keys()));
+        return Ok(Expected::any_of(keys.get::<Hash>(&args.rest()[0])?.keys()));
     }
     let (count, with_values) = count_of_random(&mut options, "WITHVALUES")?;
     let (columns, shape) = if with_values { (2, Shape::Pairs) } else { (1, Shape::Array) };
-    Ok(Answer::sample(rows(args, keys, 0..columns)?, count, shape))
+    Ok(Expected::sample(rows(args, keys, 0..columns)?, count, shape))
 }
 
 /// `count [option]` of HRANDFIELD and ZRANDMEMBER.
@@ -165,13 +165,13 @@ fn get_and_end(
     let mut values = Vec::new();
     for name in names {
         let old = hash.remove(name);
-        values.push(Answer::maybe(old.as_ref().map(|old| &old.value)));
+        values.push(Expected::maybe(old.as_ref().map(|old| &old.value)));
         let new = old.map(|old| Field { deadline: deadline(&old), ..old });
         let lasts = |field: &Field| field.deadline.is_none_or(|at| at > keys.clock.now);
         hash.extend(new.filter(lasts).map(|field| (name.clone(), field)));
     }
     keys.update(name, hash);
-    Ok(Answer::array(values))
+    Ok(Expected::array(values))
 }
 
 fn get_and_delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -196,7 +196,7 @@ fn set_and_expire(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     if must_exist
         .is_some_and(|must| pairs.iter().any(|[field, _]| hash.contains_key(field) != must))
     {
-        return Ok(Answer::flag(false));
+        return Ok(Expected::flag(false));
     }
     for [field, value] in pairs.iter().cloned() {
         let deadline = match &expiry {
@@ -207,5 +207,5 @@ fn set_and_expire(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         hash.insert(field, Field { value, deadline });
     }
     keys.update(name, hash);
-    Ok(Answer::flag(true))
+    Ok(Expected::flag(true))
 }

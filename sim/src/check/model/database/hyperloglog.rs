@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use super::args::{Args, Parsed, require};
-use super::{Answer, Bytes, Commands, Keys, Outcome};
+use super::{Bytes, Commands, Expected, Keys, Outcome};
 
 pub(super) const COMMANDS: Commands = &[("pfadd", add), ("pfcount", count), ("pfmerge", merge)];
 
 const REGISTERS: usize = 1 << 14;
 const HEADER: usize = 16;
 const DENSE_BYTES: usize = HEADER + REGISTERS * 6 / 8;
-const SPARSE_MOST: usize = 3_000;
+const MAX_SPARSE: usize = 3_000;
 
 #[derive(Default)]
 struct Sketch {
@@ -96,7 +96,7 @@ impl Sketch {
             }
             next = at + 1;
         }
-        if !self.is_dense && bytes.len() <= SPARSE_MOST {
+        if !self.is_dense && bytes.len() <= MAX_SPARSE {
             return bytes;
         }
         let mut quads = vec![0_u32; REGISTERS / 4];
@@ -149,15 +149,15 @@ fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         changes |= sketch.raise(hash as usize % REGISTERS, value as u8);
     }
     keys.update(&name[0], sketch.encode());
-    Ok(Answer::flag(changes))
+    Ok(Expected::flag(changes))
 }
 
 fn count(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    Ok(Sketch::of(args.rest(), keys)?.map_or(Answer::Any, |it| Answer::Integer(it.estimate())))
+    Ok(Sketch::of(args.rest(), keys)?.map_or(Expected::Any, |it| Expected::Integer(it.estimate())))
 }
 
 fn merge(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let Some(sketch) = Sketch::of(args.rest(), keys)? else { return Ok(keys.unsure()) };
     keys.update(&args.rest()[0], sketch.encode());
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }

@@ -2,7 +2,7 @@
 //! name that no client uses. It lies in keyspace 0, so a flush or a rollback treats it as a key.
 //! An alias is such a list too, with the name of its index.
 
-use super::{Answer, Args, Bytes, Commands, Database, Item, Keys, Outcome, Place, Value};
+use super::{Args, Bytes, Commands, Database, Expected, Item, Keys, Outcome, Place, Value};
 
 /// The only keyspace with indexes.
 pub(crate) const INDEXED: u8 = 0;
@@ -80,7 +80,7 @@ fn create(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         return Err("Index already exists");
     }
     keys.set(&name, Value::List(args.rest().to_vec()), None);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 /// The engine has replaced an alias by the name of its index. The model knows duplicates only among
@@ -96,7 +96,7 @@ fn alter(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         return Err("ERR Duplicate field in schema");
     }
     keys.set(&name, Value::List([&words[..], added].concat()), None);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 /// For DD, the keys are deleted by earlier entries. No alias arrives here either.
@@ -108,7 +108,7 @@ fn drop_index(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     for alias in aliases {
         keys.remove(&alias);
     }
-    if keys.remove(&place_of(&index[0]).1) { Ok(Answer::OK) } else { Err("Unknown Index name") }
+    if keys.remove(&place_of(&index[0]).1) { Ok(Expected::OK) } else { Err("Unknown Index name") }
 }
 
 fn add_alias(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -121,7 +121,7 @@ fn add_alias(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         return Err("Alias already exists");
     }
     keys.set(&name, Value::List(vec![index.clone()]), None);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 fn move_alias(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -134,7 +134,7 @@ fn move_alias(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn drop_alias(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    if take_alias(&args.rest()[0], keys)? { Ok(Answer::OK) } else { Err("Alias does not exist") }
+    if take_alias(&args.rest()[0], keys)? { Ok(Expected::OK) } else { Err("Alias does not exist") }
 }
 
 /// Returns whether it was there.

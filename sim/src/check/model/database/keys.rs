@@ -3,16 +3,16 @@
 use super::args::{Args, NO_KEY, Parsed, SYNTAX, integer, require};
 use super::deadlines::INVALID;
 use super::scans::is_match;
-use super::{Answer, Bytes, Commands, Database, Keys, Outcome, Place, Shape, Value, payload};
+use super::{Bytes, Commands, Database, Expected, Keys, Outcome, Place, Shape, Value, payload};
 
 pub(super) const COMMANDS: Commands = &[
     ("copy", copy),
-    ("dbsize", |_, keys| Ok(Answer::count(keys.all().count()))),
+    ("dbsize", |_, keys| Ok(Expected::count(keys.all().count()))),
     ("debug|object", |mut args, keys| {
-        keys.item(args.word()?).map(|_| Answer::Status("Value at:")).ok_or(NO_KEY)
+        keys.item(args.word()?).map(|_| Expected::Status("Value at:")).ok_or(NO_KEY)
     }),
     ("del", delete),
-    ("dump", |args, keys| about(args, keys, |value| Answer::Dump(value.clone()))),
+    ("dump", |args, keys| about(args, keys, |value| Expected::Dump(value.clone()))),
     ("exists", count),
     ("flushall", |args, keys| flush(args, keys, None)),
     ("flushdb", |args, keys| flush(args, keys, Some(keys.keyspace))),
@@ -20,18 +20,18 @@ pub(super) const COMMANDS: Commands = &[
     ("memory|usage", memory),
     ("move", move_key),
     ("object|encoding", |args, keys| about(args, keys, encoding)),
-    // The policy of eviction decides which of these two has an answer.
+    // The policy of eviction decides which of these two has a reply.
     ("object|freq", |args, keys| about(args, keys, |_| usage_or_error())),
     ("object|idletime", |args, keys| about(args, keys, |_| usage_or_error())),
-    ("object|refcount", |args, keys| about(args, keys, |_| Answer::Integer(1))),
-    ("randomkey", |_, keys| Ok(Answer::any_of(keys.all().map(|(name, _)| name)))),
-    ("rename", |args, keys| rename(args, keys, true).map(|_| Answer::OK)),
+    ("object|refcount", |args, keys| about(args, keys, |_| Expected::Integer(1))),
+    ("randomkey", |_, keys| Ok(Expected::any_of(keys.all().map(|(name, _)| name)))),
+    ("rename", |args, keys| rename(args, keys, true).map(|_| Expected::OK)),
     ("renamenx", |args, keys| rename(args, keys, false)),
     ("restore", restore),
     ("swapdb", swap),
     ("touch", count),
     ("type", |mut args, keys| {
-        Ok(Answer::Status(keys.item(args.word()?).map_or("none", |item| item.value.type_name())))
+        Ok(Expected::Status(keys.item(args.word()?).map_or("none", |item| item.value.type_name())))
     }),
     ("unlink", delete),
 ];
@@ -39,17 +39,17 @@ pub(super) const COMMANDS: Commands = &[
 const SAME: &str = "ERR source and destination objects are the same";
 
 fn delete(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    Ok(Answer::count(args.rest().iter().filter(|name| keys.remove(name)).count()))
+    Ok(Expected::count(args.rest().iter().filter(|name| keys.remove(name)).count()))
 }
 
 fn count(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    Ok(Answer::count(args.rest().iter().filter(|name| keys.has(name)).count()))
+    Ok(Expected::count(args.rest().iter().filter(|name| keys.has(name)).count()))
 }
 
 fn matching(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let pattern = args.word()?;
     let names = keys.all().map(|(name, _)| name).filter(|name| is_match(pattern, name));
-    Ok(Answer::unordered(Answer::singles(names), Shape::Array))
+    Ok(Expected::unordered(Expected::singles(names), Shape::Array))
 }
 
 fn keyspace(args: &mut Args<'_>) -> Parsed<u8> {
@@ -76,14 +76,14 @@ fn copy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         }
     }
     require(target != keys.place(name), SAME)?;
-    Ok(Answer::flag(copy_to(name, target, replaces, keys)))
+    Ok(Expected::flag(copy_to(name, target, replaces, keys)))
 }
 
 fn move_key(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let target = keyspace(&mut args)?;
     require(target != keys.keyspace, SAME)?;
-    Ok(Answer::flag(copy_to(name, (target, name.to_vec()), false, keys) && keys.remove(name)))
+    Ok(Expected::flag(copy_to(name, (target, name.to_vec()), false, keys) && keys.remove(name)))
 }
 
 fn rename(mut args: Args<'_>, keys: &mut Keys<'_>, replaces: bool) -> Outcome {
@@ -91,11 +91,11 @@ fn rename(mut args: Args<'_>, keys: &mut Keys<'_>, replaces: bool) -> Outcome {
     let target = args.word()?;
     require(keys.has(name), NO_KEY)?;
     let moves = name != target && copy_to(name, keys.place(target), replaces, keys);
-    Ok(Answer::flag(moves && keys.remove(name)))
+    Ok(Expected::flag(moves && keys.remove(name)))
 }
 
 /// Puts each key into the keyspace that `target` gives, if any.
-fn rearrange(keys: &mut Keys<'_>, target: impl Fn(u8) -> Option<u8>) -> Answer {
+fn rearrange(keys: &mut Keys<'_>, target: impl Fn(u8) -> Option<u8>) -> Expected {
     let mut database = Database::default();
     for ((keyspace, name), item) in keys.database.iter() {
         if let Some(keyspace) = target(*keyspace) {
@@ -103,7 +103,7 @@ fn rearrange(keys: &mut Keys<'_>, target: impl Fn(u8) -> Option<u8>) -> Answer {
         }
     }
     *keys.database = database;
-    Answer::OK
+    Expected::OK
 }
 
 fn flush(mut args: Args<'_>, keys: &mut Keys<'_>, only: Option<u8>) -> Outcome {
@@ -141,8 +141,8 @@ fn restore(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             "REPLACE" => replaces = true,
             "ABSTTL" => unit = "PXAT",
             "IDLETIME" | "FREQ" if usage.as_ref().is_none_or(|earlier| *earlier == option) => {
-                let most = if option == "FREQ" { 255 } else { i64::MAX };
-                require((0..=most).contains(&args.integer()?), "ERR Invalid")?;
+                let max = if option == "FREQ" { 255 } else { i64::MAX };
+                require((0..=max).contains(&args.integer()?), "ERR Invalid")?;
                 usage = Some(option);
             }
             _ => return Err(SYNTAX),
@@ -159,16 +159,19 @@ fn restore(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         return Ok(keys.unsure());
     };
     keys.set(name, value, deadline?);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 /// Describes the value of a key, if it exists.
-fn about(mut args: Args<'_>, keys: &Keys<'_>, describe: fn(&Value) -> Answer) -> Outcome {
-    Ok(keys.item(args.word()?).map_or(Answer::Null, |item| describe(&item.value)))
+fn about(mut args: Args<'_>, keys: &Keys<'_>, describe: fn(&Value) -> Expected) -> Outcome {
+    Ok(keys.item(args.word()?).map_or(Expected::Null, |item| describe(&item.value)))
 }
 
-fn usage_or_error() -> Answer {
-    Answer::OneOf(vec![Answer::Between(0, i64::MAX), Answer::Error("ERR An LFU maxmemory policy")])
+fn usage_or_error() -> Expected {
+    Expected::OneOf(vec![
+        Expected::Between(0, i64::MAX),
+        Expected::Error("ERR An LFU maxmemory policy"),
+    ])
 }
 
 fn memory(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -176,20 +179,20 @@ fn memory(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     if options.take("SAMPLES") {
         options.at_least(0, "ERR")?;
     }
-    options.end().and_then(|()| about(args, keys, |_| Answer::Between(1, 1 << 30)))
+    options.end().and_then(|()| about(args, keys, |_| Expected::Between(1, 1 << 30)))
 }
 
 /// The encoding that Redis would give a new key with this value.
-fn encoding(value: &Value) -> Answer {
+fn encoding(value: &Value) -> Expected {
     let is_short = |element: &Bytes| element.len() <= 64;
-    Answer::bulk(match value {
+    Expected::bulk(match value {
         Value::String(text) if integer(text).is_some() => "int",
         Value::String(text) if text.len() <= 44 => "embstr",
         Value::String(_) => "raw",
         Value::List(list) if list.iter().map(|it| it.len() + 8).sum::<usize>() < 8_000 => {
             "listpack"
         }
-        Value::List(_) => return Answer::any_of(["listpack", "quicklist"]),
+        Value::List(_) => return Expected::any_of(["listpack", "quicklist"]),
         Value::Set(set) if set.len() <= 512 && set.iter().all(|it| integer(it).is_some()) => {
             "intset"
         }
@@ -201,7 +204,7 @@ fn encoding(value: &Value) -> Answer {
             // A field that has ended counts until it is removed.
             let has_deadlines = hash.values().any(|field| field.deadline.is_some());
             let plain = (!has_deadlines).then_some("listpack");
-            return Answer::any_of(["listpackex", "hashtable"].into_iter().chain(plain));
+            return Expected::any_of(["listpackex", "hashtable"].into_iter().chain(plain));
         }
         Value::Set(_) | Value::Hash(_) => "hashtable",
         Value::SortedSet(set) if set.len() <= 128 && set.keys().all(is_short) => "listpack",

@@ -7,11 +7,11 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "the functions of commands have one type")]
 
-mod answer;
 mod args;
 mod bits;
 mod deadlines;
 mod documents;
+mod expected;
 mod geo;
 mod groups;
 mod hashes;
@@ -32,8 +32,8 @@ mod value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-pub use answer::{Answer, Order, Shape};
 use args::Args;
+pub use expected::{Expected, Order, Shape};
 pub(crate) use scans::is_match;
 pub(crate) use sort::sorts_by_pattern;
 pub use value::{Bytes, Consumer, ConsumerGroup, Field, Id, Item, Pending, Stream, Value};
@@ -42,8 +42,8 @@ use value::{Type, WRONG_TYPE};
 /// A keyspace and the name of a key.
 pub type Place = (u8, Bytes);
 
-/// The answer of a command, or the start of its error.
-type Outcome = Result<Answer, &'static str>;
+/// The reply of a command, or the start of its error.
+type Outcome = Result<Expected, &'static str>;
 
 /// Commands by their names in lower case.
 type Commands = &'static [(&'static str, fn(Args<'_>, &mut Keys<'_>) -> Outcome)];
@@ -151,10 +151,10 @@ impl Database {
 impl Keys<'_> {
     /// Carries out a command whose number of arguments is right. Panics unless the model `knows`
     /// it.
-    pub fn run(&mut self, name: &str, args: &[Bytes]) -> Answer {
+    pub fn run(&mut self, name: &str, args: &[Bytes]) -> Expected {
         let command = FAMILIES.into_iter().flatten().find(|(known, _)| *known == name);
         let (_, command) = command.expect("the model knows the command");
-        command(Args::new(args), self).unwrap_or_else(Answer::Error)
+        command(Args::new(args), self).unwrap_or_else(Expected::Error)
     }
 
     fn place(&self, name: &[u8]) -> Place {
@@ -214,9 +214,9 @@ impl Keys<'_> {
     }
 
     /// Gives up on a write whose effect is not specified.
-    fn unsure(&mut self) -> Answer {
+    fn unsure(&mut self) -> Expected {
         self.is_unsure = true;
-        Answer::Any
+        Expected::Any
     }
 }
 
@@ -224,7 +224,7 @@ impl Keys<'_> {
 mod tests {
     use super::*;
 
-    /// Runs lines of `time command -> answer`. Redis 8 gives these answers.
+    /// Runs lines of `time command -> answer`. Redis 8 gives these replies.
     fn check(lines: &str) {
         let database = &mut Database::default();
         for (line, right) in lines.lines().filter_map(|line| line.trim().split_once(" -> ")) {

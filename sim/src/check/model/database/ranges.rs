@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::args::{Args, NOT_INTEGER, Parsed, SYNTAX, float, integer, positions, require};
 use super::sorted_sets::{Ranked, listed, ranked};
 use super::value::SortedSet;
-use super::{Answer, Commands, Keys, Outcome};
+use super::{Commands, Expected, Keys, Outcome};
 
 pub(super) const COMMANDS: Commands = &[
     ("zcount", |args, keys| count(args, keys, By::Score)),
@@ -73,9 +73,9 @@ fn select(mut args: Args<'_>, keys: &Keys<'_>, by: By, rises: bool) -> Parsed<Op
         let all = ranked(keys.get(name)?, rises);
         return Ok(Some(all[positions(start, stop, all.len())].to_vec()));
     }
-    let (least, most) = if rises { (start, stop) } else { (stop, start) };
+    let (min, max) = if rises { (start, stop) } else { (stop, start) };
     let bounds =
-        [(Bound::parse(least, by)?, Ordering::Greater), (Bound::parse(most, by)?, Ordering::Less)];
+        [(Bound::parse(min, by)?, Ordering::Greater), (Bound::parse(max, by)?, Ordering::Less)];
     let mut all = ranked(keys.get(name)?, rises);
     let is_specified = by == By::Score || all.iter().all(|it| it.1.total_cmp(&all[0].1).is_eq());
     all.retain(|(name, score)| {
@@ -120,19 +120,20 @@ fn query(
 
 fn show(args: Args<'_>, keys: &mut Keys<'_>, fixed: Option<(By, bool)>) -> Outcome {
     let (members, with_scores) = query(args, keys, fixed, true)?;
-    Ok(members.map_or(Answer::Any, |members| listed(members, with_scores)))
+    Ok(members.map_or(Expected::Any, |members| listed(members, with_scores)))
 }
 
 fn store(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let target = args.word()?;
     let (Some(members), _) = query(args, keys, None, false)? else { return Ok(keys.unsure()) };
-    let answer = Answer::count(members.len());
+    let reply = Expected::count(members.len());
     keys.replace(target, SortedSet::from_iter(members));
-    Ok(answer)
+    Ok(reply)
 }
 
 fn count(args: Args<'_>, keys: &mut Keys<'_>, by: By) -> Outcome {
-    Ok(select(args, keys, by, true)?.map_or(Answer::Any, |members| Answer::count(members.len())))
+    Ok(select(args, keys, by, true)?
+        .map_or(Expected::Any, |members| Expected::count(members.len())))
 }
 
 fn remove(mut args: Args<'_>, keys: &mut Keys<'_>, by: By) -> Outcome {
@@ -141,5 +142,5 @@ fn remove(mut args: Args<'_>, keys: &mut Keys<'_>, by: By) -> Outcome {
     let mut set: SortedSet = keys.get(name)?;
     set.retain(|member, _| gone.iter().all(|(name, _)| name != member));
     keys.update(name, set);
-    Ok(Answer::count(gone.len()))
+    Ok(Expected::count(gone.len()))
 }

@@ -4,12 +4,14 @@ use std::cmp::Ordering;
 
 use super::args::{Args, Parsed, SYNTAX, require};
 use super::value::{Hash, Set, SortedSet, Type};
-use super::{Answer, Commands, Keys, Outcome};
+use super::{Commands, Expected, Keys, Outcome};
 
 pub(super) const COMMANDS: Commands = &[
     ("hscan", |args, keys| {
         scan_value(args, keys, &["NOVALUES"], |hash: Hash| {
-            hash.into_iter().map(|(name, field)| (name, Some(Answer::Bulk(field.value)))).collect()
+            hash.into_iter()
+                .map(|(name, field)| (name, Some(Expected::Bulk(field.value))))
+                .collect()
         })
     }),
     ("keyrange", key_range),
@@ -19,13 +21,13 @@ pub(super) const COMMANDS: Commands = &[
     }),
     ("zscan", |args, keys| {
         scan_value(args, keys, &[], |set: SortedSet| {
-            set.into_iter().map(|(name, score)| (name, Some(Answer::Near(score, 0.0)))).collect()
+            set.into_iter().map(|(name, score)| (name, Some(Expected::Near(score, 0.0)))).collect()
         })
     }),
 ];
 
-/// Names, each with what follows it in the answer.
-type Elements = Vec<(Vec<u8>, Option<Answer>)>;
+/// Names, each with what follows it in the reply.
+type Elements = Vec<(Vec<u8>, Option<Expected>)>;
 
 struct Options<'a> {
     pattern: &'a [u8],
@@ -49,12 +51,12 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    fn page(&self, elements: Elements, begins: bool) -> Answer {
+    fn page(&self, elements: Elements, begins: bool) -> Expected {
         let matching = elements.into_iter().filter(|(name, _)| is_match(self.pattern, name));
         let row = |(name, value): (_, Option<_>)| {
-            [Answer::Bulk(name)].into_iter().chain(value.filter(|_| self.has_values)).collect()
+            [Expected::Bulk(name)].into_iter().chain(value.filter(|_| self.has_values)).collect()
         };
-        Answer::Page(matching.map(row).collect(), begins)
+        Expected::Page(matching.map(row).collect(), begins)
     }
 }
 
@@ -92,7 +94,7 @@ fn key_range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let names = keys.all().map(|(name, _)| name);
     let within =
         names.filter(|it| allows(min, it, Ordering::Greater) && allows(max, it, Ordering::Less));
-    Ok(Answer::Page(Answer::singles(within), true))
+    Ok(Expected::Page(Expected::singles(within), true))
 }
 
 fn scan_value<T: Type>(
@@ -103,7 +105,7 @@ fn scan_value<T: Type>(
 ) -> Outcome {
     let name = args.word()?;
     let begins = cursor(&mut args)?;
-    let Some(value) = keys.find(name)? else { return Ok(Answer::Page(Vec::new(), begins)) };
+    let Some(value) = keys.find(name)? else { return Ok(Expected::Page(Vec::new(), begins)) };
     Ok(Options::parse(args, known)?.page(elements(value), begins))
 }
 

@@ -2,23 +2,23 @@
 
 use super::args::{Args, NOT_POSITIVE, Parsed, SYNTAX, require};
 use super::value::Set;
-use super::{Answer, Bytes, Commands, Keys, Order, Outcome, Shape};
+use super::{Bytes, Commands, Expected, Keys, Order, Outcome, Shape};
 
 pub(super) const COMMANDS: Commands = &[
     ("sadd", |args, keys| change(args, keys, |set, member| set.insert(member.clone()))),
-    ("scard", |mut args, keys| Ok(Answer::count(keys.get::<Set>(args.word()?)?.len()))),
+    ("scard", |mut args, keys| Ok(Expected::count(keys.get::<Set>(args.word()?)?.len()))),
     ("sdiff", |args, keys| combine(args.rest(), keys, DIFFERENCE).map(members)),
     ("sdiffstore", |args, keys| store(args, keys, DIFFERENCE)),
     ("sinter", |args, keys| combine(args.rest(), keys, INTERSECTION).map(members)),
     ("sintercard", count_common),
     ("sinterstore", |args, keys| store(args, keys, INTERSECTION)),
     ("sismember", |mut args, keys| {
-        Ok(Answer::flag(keys.get::<Set>(args.word()?)?.contains(args.word()?)))
+        Ok(Expected::flag(keys.get::<Set>(args.word()?)?.contains(args.word()?)))
     }),
     ("smembers", |mut args, keys| keys.get(args.word()?).map(members)),
     ("smismember", |mut args, keys| {
         let set: Set = keys.get(args.word()?)?;
-        Ok(Answer::array(args.rest().iter().map(|member| Answer::flag(set.contains(member)))))
+        Ok(Expected::array(args.rest().iter().map(|member| Expected::flag(set.contains(member)))))
     }),
     ("smove", move_member),
     ("spop", pop),
@@ -33,8 +33,8 @@ const DIFFERENCE: Operation = |one, other| one - other;
 const INTERSECTION: Operation = |one, other| one & other;
 const UNION: Operation = |one, other| one | other;
 
-fn members(set: Set) -> Answer {
-    Answer::unordered(Answer::singles(set), Shape::Set)
+fn members(set: Set) -> Expected {
+    Expected::unordered(Expected::singles(set), Shape::Set)
 }
 
 /// Counts the members for which `edit` changes the set.
@@ -43,7 +43,7 @@ fn change(mut args: Args<'_>, keys: &mut Keys<'_>, edit: fn(&mut Set, &Bytes) ->
     let mut set: Set = keys.get(name)?;
     let changed = args.rest().iter().filter(|member| edit(&mut set, member)).count();
     keys.update(name, set);
-    Ok(Answer::count(changed))
+    Ok(Expected::count(changed))
 }
 
 fn combine(names: &[Bytes], keys: &Keys<'_>, operation: Operation) -> Parsed<Set> {
@@ -54,16 +54,16 @@ fn combine(names: &[Bytes], keys: &Keys<'_>, operation: Operation) -> Parsed<Set
 fn store(mut args: Args<'_>, keys: &mut Keys<'_>, operation: Operation) -> Outcome {
     let target = args.word()?;
     let result = combine(args.rest(), keys, operation)?;
-    let answer = Answer::count(result.len());
+    let reply = Expected::count(result.len());
     keys.replace(target, result);
-    Ok(answer)
+    Ok(reply)
 }
 
 fn count_common(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let count = args.at_least(1, "ERR numkeys should be greater than 0")?;
     let names = args.words(count).map_err(|_| "ERR Number of keys can't be greater")?;
     let limit = limit_of_count(args)?;
-    Ok(Answer::count(combine(names, keys, INTERSECTION)?.len().min(limit)))
+    Ok(Expected::count(combine(names, keys, INTERSECTION)?.len().min(limit)))
 }
 
 /// `[LIMIT limit]` of SINTERCARD and ZINTERCARD.
@@ -79,7 +79,7 @@ fn move_member(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let source = args.word()?;
     let target = args.word()?;
     let member = args.word()?;
-    let Some(mut from) = keys.find::<Set>(source)? else { return Ok(Answer::flag(false)) };
+    let Some(mut from) = keys.find::<Set>(source)? else { return Ok(Expected::flag(false)) };
     let mut to = keys.get::<Set>(target)?;
     let moves = from.remove(member);
     if moves && source != target {
@@ -87,7 +87,7 @@ fn move_member(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         keys.update(source, from);
         keys.update(target, to);
     }
-    Ok(Answer::flag(moves))
+    Ok(Expected::flag(moves))
 }
 
 fn pop(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -108,16 +108,16 @@ fn pop(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         popped = set.iter().take(wanted).cloned().collect();
     }
     keys.update(name, &set - &popped);
-    let all = Answer::Rows(Answer::singles(&popped), Order::Different(wanted), Shape::Set);
-    Ok(if count.is_some() { all } else { Answer::any_of(popped) })
+    let all = Expected::Rows(Expected::singles(&popped), Order::Different(wanted), Shape::Set);
+    Ok(if count.is_some() { all } else { Expected::any_of(popped) })
 }
 
 fn random(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     require(args.len() <= 1, SYNTAX)?;
     if args.is_empty() {
-        return keys.get::<Set>(name).map(Answer::any_of);
+        return keys.get::<Set>(name).map(Expected::any_of);
     }
     let count = args.integer()?;
-    Ok(Answer::sample(Answer::singles(keys.get::<Set>(name)?), count, Shape::Array))
+    Ok(Expected::sample(Expected::singles(keys.get::<Set>(name)?), count, Shape::Array))
 }

@@ -3,7 +3,7 @@
 use super::args::{Args, Parsed, SYNTAX, float};
 use super::sorted_sets::ranked;
 use super::value::{Hash, List, WRONG_TYPE};
-use super::{Answer, Bytes, Commands, Keys, Outcome, Value};
+use super::{Bytes, Commands, Expected, Keys, Outcome, Value};
 
 pub(super) const COMMANDS: Commands = &[
     ("sort", |args, keys| sort(args, keys, true)),
@@ -111,11 +111,11 @@ fn sort(mut args: Args<'_>, keys: &mut Keys<'_>, may_store: bool) -> Outcome {
         .flat_map(|element| options.gets.iter().map(|pattern| look_up(pattern, element, keys)))
         .collect();
     let Some(target) = options.target else {
-        let shown = |value| if is_specified { Answer::maybe(value) } else { Answer::Any };
-        return Ok(Answer::array(values.into_iter().map(shown)));
+        let shown = |value| if is_specified { Expected::maybe(value) } else { Expected::Any };
+        return Ok(Expected::array(values.into_iter().map(shown)));
     };
     keys.is_unsure |= !is_specified;
-    let answer = Answer::count(values.len());
+    let reply = Expected::count(values.len());
     keys.replace(target, values.into_iter().map(Option::unwrap_or_default).collect::<List>());
-    Ok(answer)
+    Ok(reply)
 }

@@ -4,7 +4,7 @@ use super::args::{Args, NOT_FLOAT, NOT_POSITIVE, Parsed, SYNTAX, float, require}
 use super::hashes::count_of_random;
 use super::sets::limit_of_count;
 use super::value::{Set, SortedSet};
-use super::{Answer, Bytes, Commands, Keys, Order, Outcome, Shape};
+use super::{Bytes, Commands, Expected, Keys, Order, Outcome, Shape};
 
 pub(super) const COMMANDS: Commands = &[
     ("bzmpop", |mut args, keys| {
@@ -15,7 +15,7 @@ pub(super) const COMMANDS: Commands = &[
     ("bzpopmax", |args, keys| pop_first(args, keys, false)),
     ("bzpopmin", |args, keys| pop_first(args, keys, true)),
     ("zadd", add),
-    ("zcard", |mut args, keys| Ok(Answer::count(keys.get::<SortedSet>(args.word()?)?.len()))),
+    ("zcard", |mut args, keys| Ok(Expected::count(keys.get::<SortedSet>(args.word()?)?.len()))),
     ("zdiff", |args, keys| show(args, keys, Operation::Difference)),
     ("zdiffstore", |args, keys| store(args, keys, Operation::Difference)),
     ("zincrby", |args, keys| {
@@ -28,7 +28,7 @@ pub(super) const COMMANDS: Commands = &[
     ("zmpop", pop_many),
     ("zmscore", |mut args, keys| {
         let set = keys.get(args.word()?)?;
-        Ok(Answer::array(args.rest().iter().map(|member| score(&set, member))))
+        Ok(Expected::array(args.rest().iter().map(|member| score(&set, member))))
     }),
     ("zpopmax", |args, keys| pop(args, keys, false)),
     ("zpopmin", |args, keys| pop(args, keys, true)),
@@ -54,23 +54,23 @@ pub(super) fn ranked(set: SortedSet, rises: bool) -> Ranked {
     all
 }
 
-fn rows(members: Ranked, with_scores: bool) -> (Vec<Vec<Answer>>, Shape) {
+fn rows(members: Ranked, with_scores: bool) -> (Vec<Vec<Expected>>, Shape) {
     let row = |(name, score)| {
-        [Answer::Bulk(name)]
+        [Expected::Bulk(name)]
             .into_iter()
-            .chain(with_scores.then_some(Answer::Double(score)))
+            .chain(with_scores.then_some(Expected::Double(score)))
             .collect()
     };
     (members.into_iter().map(row).collect(), if with_scores { Shape::Pairs } else { Shape::Array })
 }
 
-pub(super) fn listed(members: Ranked, with_scores: bool) -> Answer {
+pub(super) fn listed(members: Ranked, with_scores: bool) -> Expected {
     let (rows, shape) = rows(members, with_scores);
-    Answer::Rows(rows, Order::Fixed, shape)
+    Expected::Rows(rows, Order::Fixed, shape)
 }
 
-fn score(set: &SortedSet, member: &[u8]) -> Answer {
-    set.get(member).copied().map_or(Answer::Null, Answer::Double)
+fn score(set: &SortedSet, member: &[u8]) -> Expected {
+    set.get(member).copied().map_or(Expected::Null, Expected::Double)
 }
 
 pub(super) fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -89,7 +89,7 @@ pub(super) fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let scores = scores.ok_or(NOT_FLOAT)?;
     let mut set = keys.get::<SortedSet>(name)?;
     let mut count = 0;
-    let mut last = Answer::Null;
+    let mut last = Expected::Null;
     for ([_, member], score) in pairs.iter().zip(scores) {
         let old = set.get(member).copied();
         if if old.is_some() { only_new } else { only_old } {
@@ -101,11 +101,11 @@ pub(super) fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         if old.is_none_or(|old| !(only_higher && new <= old || only_lower && new >= old)) {
             count += usize::from(old.is_none() || counts_changes && old != Some(new));
             set.insert(member.clone(), new);
-            last = Answer::Double(new);
+            last = Expected::Double(new);
         }
     }
     keys.update(name, set);
-    Ok(if adds { last } else { Answer::count(count) })
+    Ok(if adds { last } else { Expected::count(count) })
 }
 
 fn remove(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -113,7 +113,7 @@ fn remove(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut set: SortedSet = keys.get(name)?;
     let removed = args.rest().iter().filter_map(|member| set.remove(member)).count();
     keys.update(name, set);
-    Ok(Answer::count(removed))
+    Ok(Expected::count(removed))
 }
 
 fn rank(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
@@ -123,23 +123,30 @@ fn rank(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
     let with_score = args.take("WITHSCORE");
     let all = ranked(args.end().and_then(|()| keys.get(name))?, rises);
     Ok(match all.iter().position(|(name, _)| name == member) {
-        Some(at) if with_score => Answer::array([Answer::count(at), Answer::Double(all[at].1)]),
-        rank => rank.map_or(Answer::Null, Answer::count),
+        Some(at) if with_score => {
+            Expected::array([Expected::count(at), Expected::Double(all[at].1)])
+        }
+        rank => rank.map_or(Expected::Null, Expected::count),
     })
 }
 
 fn random(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     if args.is_empty() {
-        return Ok(Answer::any_of(keys.get::<SortedSet>(name)?.keys()));
+        return Ok(Expected::any_of(keys.get::<SortedSet>(name)?.keys()));
     }
     let (count, with_scores) = count_of_random(&mut args, "WITHSCORES")?;
     let (rows, shape) = rows(ranked(keys.get(name)?, true), with_scores);
-    Ok(Answer::sample(rows, count, shape))
+    Ok(Expected::sample(rows, count, shape))
 }
 
 /// Removes the lowest or the highest members.
-fn take(name: &[u8], count: usize, lowest: bool, keys: &mut Keys<'_>) -> Parsed<Vec<Vec<Answer>>> {
+fn take(
+    name: &[u8],
+    count: usize,
+    lowest: bool,
+    keys: &mut Keys<'_>,
+) -> Parsed<Vec<Vec<Expected>>> {
     let mut all = ranked(keys.get(name)?, lowest);
     let rest = all.split_off(count.min(all.len()));
     keys.update(name, SortedSet::from_iter(rest));
@@ -154,22 +161,24 @@ fn pop(mut args: Args<'_>, keys: &mut Keys<'_>, lowest: bool) -> Outcome {
     } else {
         (args.at_least(0, NOT_POSITIVE)?, Shape::Pairs)
     };
-    Ok(Answer::Rows(take(name, count, lowest, keys)?, Order::Fixed, shape))
+    Ok(Expected::Rows(take(name, count, lowest, keys)?, Order::Fixed, shape))
 }
 
 fn pop_first(mut args: Args<'_>, keys: &mut Keys<'_>, lowest: bool) -> Outcome {
     args.last_timeout()?;
     let Some(name) = args.rest().iter().find(|name| keys.has(name)) else {
-        return Ok(Answer::Null);
+        return Ok(Expected::Null);
     };
-    Ok(Answer::array([Answer::bulk(name)].into_iter().chain(take(name, 1, lowest, keys)?.concat())))
+    Ok(Expected::array(
+        [Expected::bulk(name)].into_iter().chain(take(name, 1, lowest, keys)?.concat()),
+    ))
 }
 
 fn pop_many(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let (names, lowest, count) = args.pops("MIN", "MAX")?;
-    let Some(name) = names.iter().find(|name| keys.has(name)) else { return Ok(Answer::Null) };
-    let pairs = take(name, count, lowest, keys)?.into_iter().map(Answer::array);
-    Ok(Answer::array([Answer::bulk(name), Answer::array(pairs)]))
+    let Some(name) = names.iter().find(|name| keys.has(name)) else { return Ok(Expected::Null) };
+    let pairs = take(name, count, lowest, keys)?.into_iter().map(Expected::array);
+    Ok(Expected::array([Expected::bulk(name), Expected::array(pairs)]))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -248,14 +257,14 @@ fn show(args: Args<'_>, keys: &mut Keys<'_>, operation: Operation) -> Outcome {
 fn store(mut args: Args<'_>, keys: &mut Keys<'_>, operation: Operation) -> Outcome {
     let target = args.word()?;
     let (result, _) = combine(args, keys, operation, false)?;
-    let answer = Answer::count(result.len());
+    let reply = Expected::count(result.len());
     keys.replace(target, result);
-    Ok(answer)
+    Ok(reply)
 }
 
 fn count_common(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let sets = sources(&mut args, keys)?;
     let limit = limit_of_count(args)?;
     let common = sets[0].keys().filter(|member| sets.iter().all(|set| set.contains_key(*member)));
-    Ok(Answer::count(common.count().min(limit)))
+    Ok(Expected::count(common.count().min(limit)))
 }

@@ -3,14 +3,14 @@
 use std::ops::RangeInclusive;
 
 use super::args::{ARITY, Args, NO_KEY, Parsed, SYNTAX, require};
-use super::{Answer, Bytes, Commands, Id, Keys, Order, Outcome, Shape, Stream};
+use super::{Bytes, Commands, Expected, Id, Keys, Order, Outcome, Shape, Stream};
 
 pub(super) const COMMANDS: Commands = &[
     ("xackdel", |args, keys| delete_by_policy(args, keys, true)),
     ("xadd", add),
     ("xdel", delete),
     ("xdelex", |args, keys| delete_by_policy(args, keys, false)),
-    ("xlen", |mut args, keys| Ok(Answer::count(keys.get::<Stream>(args.word()?)?.entries.len()))),
+    ("xlen", |mut args, keys| Ok(Expected::count(keys.get::<Stream>(args.word()?)?.entries.len()))),
     ("xrange", |args, keys| range(args, keys, true)),
     ("xread", read),
     ("xrevrange", |args, keys| range(args, keys, false)),
@@ -56,8 +56,8 @@ pub(super) fn bounds(first: &[u8], last: &[u8]) -> Parsed<RangeInclusive<Id>> {
     Ok(bound(first, true)?..=bound(last, false)?)
 }
 
-pub(super) fn shown((millis, sequence): Id) -> Answer {
-    Answer::bulk(format!("{millis}-{sequence}"))
+pub(super) fn shown((millis, sequence): Id) -> Expected {
+    Expected::bulk(format!("{millis}-{sequence}"))
 }
 
 /// The ids behind IDS, with their number.
@@ -86,13 +86,16 @@ impl Stream {
         Some(self.entries.remove(&id).is_some())
     }
 
-    /// An entry in an answer. One that is gone has no fields.
-    pub(super) fn entry(&self, id: Id) -> Answer {
-        Answer::array([shown(id), self.entries.get(&id).map_or(Answer::Null, Answer::strings)])
+    /// An entry in a reply. One that is gone has no fields.
+    pub(super) fn entry(&self, id: Id) -> Expected {
+        Expected::array([
+            shown(id),
+            self.entries.get(&id).map_or(Expected::Null, Expected::strings),
+        ])
     }
 
-    pub(super) fn listed(&self, ids: impl IntoIterator<Item = Id>) -> Answer {
-        Answer::array(ids.into_iter().map(|id| self.entry(id)))
+    pub(super) fn listed(&self, ids: impl IntoIterator<Item = Id>) -> Expected {
+        Expected::array(ids.into_iter().map(|id| self.entry(id)))
     }
 
     pub(super) fn ids_after(&self, after: Id, count: usize) -> Vec<Id> {
@@ -103,8 +106,8 @@ impl Stream {
 /// The options of XADD and XTRIM.
 #[derive(Default)]
 struct Trim {
-    most: Option<usize>,
-    least: Option<Id>,
+    max: Option<usize>,
+    min: Option<Id>,
     is_rough: bool,
     has_sign: bool,
     policy: Option<&'static str>,
@@ -125,20 +128,20 @@ impl Trim {
             return Ok(true);
         }
         let Ok(by_length) = args.either("MAXLEN", "MINID") else { return Ok(false) };
-        require(self.most.is_none() && self.least.is_none(), SYNTAX)?;
+        require(self.max.is_none() && self.min.is_none(), SYNTAX)?;
         let sign = if args.len() >= 2 { args.either("~", "=").ok() } else { None };
         self.has_sign = sign.is_some();
         self.is_rough = sign == Some(true);
         if by_length {
-            self.most = Some(args.at_least(0, "ERR")?);
+            self.max = Some(args.at_least(0, "ERR")?);
         } else {
-            self.least = Some(id(args.word()?)?);
+            self.min = Some(id(args.word()?)?);
         }
         Ok(true)
     }
 
     fn check(&self, is_needed: bool) -> Parsed<()> {
-        require(!is_needed || self.most.is_some() || self.least.is_some(), SYNTAX)?;
+        require(!is_needed || self.max.is_some() || self.min.is_some(), SYNTAX)?;
         require(self.has_sign || self.limit.is_none(), SYNTAX)
     }
 
@@ -147,7 +150,7 @@ impl Trim {
         let ids: Vec<_> = stream.entries.keys().copied().collect();
         let limit = self.limit.filter(|limit| self.is_rough && *limit > 0).unwrap_or(usize::MAX);
         let is_excess =
-            |id: Id, len: usize| Some(id) < self.least || self.most.is_some_and(|most| len > most);
+            |id: Id, len: usize| Some(id) < self.min || self.max.is_some_and(|max| len > max);
         for node in ids.chunks(100) {
             let len = stream.entries.len();
             if ids.len() - len + node.len() > limit {
@@ -172,14 +175,14 @@ impl Trim {
             return self.run_by_policy(stream);
         }
         let len = stream.entries.len();
-        let older = stream.entries.keys().filter(|id| Some(**id) < self.least).count();
-        let mut count = self.most.map_or(older, |most| len.saturating_sub(most));
+        let older = stream.entries.keys().filter(|id| Some(**id) < self.min).count();
+        let mut count = self.max.map_or(older, |max| len.saturating_sub(max));
         if self.is_rough {
             count = count.min(self.limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX));
             let sizes = stream.entries.values().map(|words| words.iter().map(Vec::len).sum());
             let rest: Vec<usize> = sizes.take(count).skip(count - count % 100).collect();
             let bytes = match rest.last() {
-                Some(newest) if has_added && self.most.is_some() => newest * rest.len(),
+                Some(newest) if has_added && self.max.is_some() => newest * rest.len(),
                 _ => rest.iter().sum(),
             };
             count -= if count == len || by_size && bytes >= 4_096 { 0 } else { rest.len() };
@@ -209,7 +212,7 @@ fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(millis.zip(sequence) != Some(FIRST), "ERR The ID specified in XADD must be greater")?;
     let mut stream: Stream = keys.get(name)?;
     if !creates && !keys.has(name) {
-        return Ok(Answer::Null);
+        return Ok(Expected::Null);
     }
     let next = step(stream.last, 1).ok_or("ERR The stream has exhausted the last possible ID")?;
     let id = match (millis, sequence) {
@@ -231,20 +234,20 @@ fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut trim = Trim::default();
     while trim.take(&mut args)? {}
     args.end().and_then(|()| trim.check(true))?;
-    let Some(mut stream) = keys.find(name)? else { return Ok(Answer::Integer(0)) };
+    let Some(mut stream) = keys.find(name)? else { return Ok(Expected::Integer(0)) };
     let removed = trim.run(&mut stream, keys.trims_by_size, false);
     keys.update(name, stream);
-    Ok(Answer::count(removed))
+    Ok(Expected::count(removed))
 }
 
 fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
-    let Some(mut stream) = keys.find::<Stream>(name)? else { return Ok(Answer::Integer(0)) };
+    let Some(mut stream) = keys.find::<Stream>(name)? else { return Ok(Expected::Integer(0)) };
     let mut ids = args.rest().iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
     ids.retain(|id| stream.entries.remove(id).is_some());
     stream.deleted = ids.iter().copied().fold(stream.deleted, Id::max);
     keys.update(name, stream);
-    Ok(Answer::count(ids.len()))
+    Ok(Expected::count(ids.len()))
 }
 
 fn delete_by_policy(mut args: Args<'_>, keys: &mut Keys<'_>, acknowledges: bool) -> Outcome {
@@ -262,7 +265,7 @@ fn delete_by_policy(mut args: Args<'_>, keys: &mut Keys<'_>, acknowledges: bool)
     let Some(mut stream) =
         stream.filter(|it| group.is_none_or(|name| it.groups.contains_key(name)))
     else {
-        return Ok(Answer::array(texts?.iter().map(|_| Answer::Integer(-1))));
+        return Ok(Expected::array(texts?.iter().map(|_| Expected::Integer(-1))));
     };
     let ids = texts?.iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
     let codes = ids.into_iter().map(|id| {
@@ -276,9 +279,9 @@ fn delete_by_policy(mut args: Args<'_>, keys: &mut Keys<'_>, acknowledges: bool)
         stream.deleted = stream.deleted.max(if existed { id } else { FIRST });
         if existed || acknowledges { 1 } else { -1 }
     });
-    let answer = Answer::array(codes.map(Answer::Integer));
+    let reply = Expected::array(codes.map(Expected::Integer));
     keys.update(name, stream);
-    Ok(answer)
+    Ok(reply)
 }
 
 fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -302,7 +305,7 @@ fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     stream.added = added.map_or(stream.added, |added| added as u64);
     stream.deleted = if deleted == FIRST { stream.deleted } else { deleted };
     keys.update(name, stream);
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 fn range(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
@@ -315,12 +318,12 @@ fn range(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
         count = args.integer()?.try_into().unwrap_or(0);
     }
     args.end()?;
-    let Some(stream) = keys.find::<Stream>(name)? else { return Ok(Answer::array([])) };
+    let Some(stream) = keys.find::<Stream>(name)? else { return Ok(Expected::array([])) };
     let mut ids: Vec<_> = stream.entries.keys().copied().filter(|id| range.contains(id)).collect();
     if !rises {
         ids.reverse();
     }
-    Ok(if count == 0 { Answer::Null } else { stream.listed(ids.into_iter().take(count)) })
+    Ok(if count == 0 { Expected::Null } else { stream.listed(ids.into_iter().take(count)) })
 }
 
 /// The arguments of XREAD and XREADGROUP.
@@ -368,9 +371,13 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// The answer from a row for each stream that has something to show.
-pub(super) fn served(rows: Vec<Vec<Answer>>) -> Answer {
-    if rows.is_empty() { Answer::Null } else { Answer::Rows(rows, Order::Fixed, Shape::Streams) }
+/// The reply from a row for each stream that has something to show.
+pub(super) fn served(rows: Vec<Vec<Expected>>) -> Expected {
+    if rows.is_empty() {
+        Expected::Null
+    } else {
+        Expected::Rows(rows, Order::Fixed, Shape::Streams)
+    }
 }
 
 fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -384,7 +391,7 @@ fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             b"+" => Vec::from_iter(stream.entries.keys().last().copied()),
             after => stream.ids_after(id(after)?, reading.count),
         };
-        rows.extend((!ids.is_empty()).then(|| vec![Answer::bulk(name), stream.listed(ids)]));
+        rows.extend((!ids.is_empty()).then(|| vec![Expected::bulk(name), stream.listed(ids)]));
     }
     Ok(served(rows))
 }

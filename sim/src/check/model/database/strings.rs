@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::args::{ARITY, Args, NOT_FLOAT, NOT_INTEGER, Parsed, SYNTAX};
 use super::args::{float, integer, offsets, require};
 use super::deadlines::UNITS;
-use super::{Answer, Bytes, Commands, Keys, Outcome, Value};
+use super::{Bytes, Commands, Expected, Keys, Outcome, Value};
 
 pub(super) const COMMANDS: Commands = &[
     ("append", append),
@@ -15,10 +15,10 @@ pub(super) const COMMANDS: Commands = &[
     ("delifeq", |mut args, keys| {
         let name = args.word()?;
         let is_equal = keys.find::<Bytes>(name)?.as_deref() == Some(args.word()?);
-        Ok(Answer::flag(is_equal && keys.remove(name)))
+        Ok(Expected::flag(is_equal && keys.remove(name)))
     }),
-    ("digest", |mut args, keys| Ok(Answer::maybe(text(args.word()?, keys)?.map(digest)))),
-    ("get", |mut args, keys| Ok(Answer::maybe(text(args.word()?, keys)?))),
+    ("digest", |mut args, keys| Ok(Expected::maybe(text(args.word()?, keys)?.map(digest)))),
+    ("get", |mut args, keys| Ok(Expected::maybe(text(args.word()?, keys)?))),
     ("getdel", get_and_delete),
     ("getex", get_and_expire),
     ("getrange", range),
@@ -30,7 +30,7 @@ pub(super) const COMMANDS: Commands = &[
     ("lcs", common_subsequence),
     ("mget", get_many),
     ("mset", |args, keys| {
-        set_many(args.pairs(ARITY)?, &Options::default(), keys).map(|_| Answer::OK)
+        set_many(args.pairs(ARITY)?, &Options::default(), keys).map(|_| Expected::OK)
     }),
     ("msetex", set_many_with_options),
     ("msetnx", set_if_missing),
@@ -39,7 +39,7 @@ pub(super) const COMMANDS: Commands = &[
     ("setex", |args, keys| set_expiring(args, keys, "EX")),
     ("setnx", set_if_missing),
     ("setrange", set_range),
-    ("strlen", |mut args, keys| Ok(Answer::count(keys.get::<Bytes>(args.word()?)?.len()))),
+    ("strlen", |mut args, keys| Ok(Expected::count(keys.get::<Bytes>(args.word()?)?.len()))),
     ("substr", range),
 ];
 
@@ -125,14 +125,14 @@ fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     if sets {
         keys.set(name, Value::String(value.to_vec()), deadline);
     }
-    Ok(if sets && !options.gets { Answer::OK } else { Answer::maybe(old) })
+    Ok(if sets && !options.gets { Expected::OK } else { Expected::maybe(old) })
 }
 
 fn set_expiring(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
     let name = args.word()?;
     let deadline = keys.clock.deadline_of_string(unit, args.word()?)?;
     keys.set(name, Value::String(args.word()?.to_vec()), Some(deadline));
-    Ok(Answer::OK)
+    Ok(Expected::OK)
 }
 
 fn set_many(pairs: &[[Bytes; 2]], options: &Options<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -141,7 +141,7 @@ fn set_many(pairs: &[[Bytes; 2]], options: &Options<'_>, keys: &mut Keys<'_>) ->
     for [name, value] in pairs.iter().filter(|_| sets) {
         keys.set(name, Value::String(value.clone()), options.deadline(name, keys)?);
     }
-    Ok(Answer::flag(sets))
+    Ok(Expected::flag(sets))
 }
 
 fn set_if_missing(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -156,31 +156,31 @@ fn set_many_with_options(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 }
 
 fn get_many(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
-    let value = |name: &Bytes| Answer::maybe(text(name, keys).unwrap_or_default());
-    Ok(Answer::array(args.rest().iter().map(value)))
+    let value = |name: &Bytes| Expected::maybe(text(name, keys).unwrap_or_default());
+    Ok(Expected::array(args.rest().iter().map(value)))
 }
 
 fn get_and_delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let old = text(name, keys)?;
     keys.remove(name);
-    Ok(Answer::maybe(old))
+    Ok(Expected::maybe(old))
 }
 
 fn get_and_expire(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let options = Options::parse(args, &["PERSIST"])?;
-    let Some(value) = text(name, keys)? else { return Ok(Answer::Null) };
+    let Some(value) = text(name, keys)? else { return Ok(Expected::Null) };
     if options.expiry.is_some() {
         keys.set(name, Value::String(value.clone()), options.deadline(name, keys)?);
     }
-    Ok(Answer::Bulk(value))
+    Ok(Expected::Bulk(value))
 }
 
 fn get_with_ttl(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
-    let Some(value) = text(name, keys)? else { return Ok(Answer::Null) };
-    Ok(Answer::array([Answer::Bulk(value), keys.clock.show(keys.deadline(name), "PX", 0)]))
+    let Some(value) = text(name, keys)? else { return Ok(Expected::Null) };
+    Ok(Expected::array([Expected::Bulk(value), keys.clock.show(keys.deadline(name), "PX", 0)]))
 }
 
 fn delete_if(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -190,18 +190,18 @@ fn delete_if(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         let value = text(name, keys).map_err(|_| "ERR Key should be of string type")?;
         require(COMPARISONS.contains(&comparison.as_str()), "ERR Invalid condition")?;
         if !compare(&comparison, value, args.word()?)? {
-            return Ok(Answer::flag(false));
+            return Ok(Expected::flag(false));
         }
     }
-    Ok(Answer::flag(keys.remove(name)))
+    Ok(Expected::flag(keys.remove(name)))
 }
 
 fn append(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let value = [&keys.get::<Bytes>(name)?, args.word()?].concat();
-    let answer = Answer::count(value.len());
+    let reply = Expected::count(value.len());
     keys.update(name, value);
-    Ok(answer)
+    Ok(reply)
 }
 
 fn range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -210,7 +210,7 @@ fn range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let stop = args.integer()?;
     let value: Bytes = keys.get(name)?;
     let is_reversed = stop < start && start < 0;
-    Ok(Answer::bulk(if is_reversed { &[] } else { &value[offsets(start, stop, value.len())] }))
+    Ok(Expected::bulk(if is_reversed { &[] } else { &value[offsets(start, stop, value.len())] }))
 }
 
 fn set_range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -226,14 +226,14 @@ fn set_range(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         value[start..end].copy_from_slice(part);
         keys.update(name, value.clone());
     }
-    Ok(Answer::count(value.len()))
+    Ok(Expected::count(value.len()))
 }
 
 fn add(name: &[u8], number: i64, keys: &mut Keys<'_>) -> Outcome {
     let old = text(name, keys)?.map_or(Some(0), |old| integer(&old)).ok_or(NOT_INTEGER)?;
     let sum = old.checked_add(number).ok_or("ERR increment or decrement would overflow")?;
     keys.update(name, sum.to_string().into_bytes());
-    Ok(Answer::Integer(sum))
+    Ok(Expected::Integer(sum))
 }
 
 fn add_float(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -241,7 +241,7 @@ fn add_float(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let old = text(name, keys)?.unwrap_or_else(|| "0".into());
     let Some(sum) = sum_of_floats(&old, args.word()?)? else { return Ok(keys.unsure()) };
     keys.update(name, sum.clone());
-    Ok(Answer::Bulk(sum))
+    Ok(Expected::Bulk(sum))
 }
 
 /// The sum of two numbers as text. `None` if its last digits depend on the precision.
@@ -277,20 +277,27 @@ fn common_subsequence(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     }
     require(!(only_length && lists), "ERR If you want both the length and indexes")?;
     if one.len() * other.len() > 1 << 20 {
-        return Ok(Answer::Any);
+        return Ok(Expected::Any);
     }
     let pairs = common_positions(&one, &other);
     if !lists {
         let common: Bytes = pairs.iter().rev().map(|(at, _)| one[*at]).collect();
-        return Ok(if only_length { Answer::count(common.len()) } else { Answer::Bulk(common) });
+        return Ok(if only_length {
+            Expected::count(common.len())
+        } else {
+            Expected::Bulk(common)
+        });
     }
     let runs = pairs.chunk_by(|later, earlier| *later == (earlier.0 + 1, earlier.1 + 1));
     let matches = runs.filter(|run| run.len() >= shortest).map(|run| {
-        let span = |last: usize| Answer::array([last + 1 - run.len(), last].map(Answer::count));
-        let length = with_length.then(|| Answer::count(run.len()));
-        Answer::array([span(run[0].0), span(run[0].1)].into_iter().chain(length))
+        let span = |last: usize| Expected::array([last + 1 - run.len(), last].map(Expected::count));
+        let length = with_length.then(|| Expected::count(run.len()));
+        Expected::array([span(run[0].0), span(run[0].1)].into_iter().chain(length))
     });
-    Ok(Answer::map([("matches", Answer::array(matches)), ("len", Answer::count(pairs.len()))]))
+    Ok(Expected::map([
+        ("matches", Expected::array(matches)),
+        ("len", Expected::count(pairs.len())),
+    ]))
 }
 
 /// The positions of each byte of that subsequence in both strings, from the last byte on.

@@ -176,7 +176,7 @@ impl Value {
         stream.entries.get(&(0, 0))?.first()
     }
 
-    /// The answer of TYPE.
+    /// The reply of TYPE.
     pub(crate) fn type_name(&self) -> &'static str {
         match self {
             Self::String(_) => "string",

@@ -196,11 +196,11 @@ fn compare(setting: Setting, arguments: &BesideRedis) -> Result<(), Failure> {
     if wants_lone {
         show_lone_client(&table, &contenders.services())?;
     }
-    for (load, most) in rows {
+    for (load, max) in rows {
         table.doing(load.name);
         let requests = arguments.requests / share(load, setting);
         let figures = measure(load, &contenders.services(), requests, arguments.rounds)?;
-        show(&table, load, has_goals.then_some(most), &figures);
+        show(&table, load, has_goals.then_some(max), &figures);
         table.step();
     }
     Ok(())
@@ -267,14 +267,14 @@ fn ratio(costs: &[f64]) -> f64 {
     own / others.iter().copied().fold(f64::INFINITY, f64::min)
 }
 
-fn show(table: &Table, load: Load, most: Option<f64>, all: &[Figures]) {
+fn show(table: &Table, load: Load, max: Option<f64>, all: &[Figures]) {
     let ratio = ratio(&all.iter().map(|figures| figures.cost).collect::<Vec<_>>());
     let mut cells = vec![label(load)];
     cells.extend(all.iter().map(|Figures { cost, speed }| {
         format!("{cost:6.2} {:6.0} {:6.1}", speed.per_second / 1000.0, speed.p99_ms)
     }));
     cells.push(format!("{ratio:.2}"));
-    cells.extend(most.map(|most| goal(format!("{most:.1}"), ratio <= most)));
+    cells.extend(max.map(|max| goal(format!("{max:.1}"), ratio <= max)));
     table.row(&cells);
 }
 

@@ -12,9 +12,9 @@ use crate::costs::{Service, benchmark, speed_of};
 use crate::redis_server::version_of;
 use crate::table::{Table, goal};
 
-/// The commands of each client, up to [`MOST_REQUESTS`] in all.
+/// The commands of each client, up to [`MAX_REQUESTS`] in all.
 const REQUESTS: u64 = 2_000;
-const MOST_REQUESTS: u64 = 30_000;
+const MAX_REQUESTS: u64 = 30_000;
 /// The event of `perf` for a system call.
 const SYSTEM_CALL: &str = "raw_syscalls:sys_enter";
 
@@ -109,16 +109,16 @@ fn show_costs(
     for row in &ROWS {
         let options = row.options();
         let options: Vec<&str> = options.split(' ').collect();
-        let requests = (REQUESTS * row.clients).min(MOST_REQUESTS);
+        let requests = (REQUESTS * row.clients).min(MAX_REQUESTS);
         let costs = median_costs(&contenders.services(), requests, &options, arguments.rounds)?;
-        let most = if setting == Setting::AtFollower { row.at_follower } else { row.at_leader };
+        let max = if setting == Setting::AtFollower { row.at_follower } else { row.at_leader };
         let ratio = ratio(&costs);
         let mut cells = vec![format!("{} -c {}", row.command, row.clients)];
         cells.extend(costs.iter().map(|cost| format!("{cost:.1}")));
         cells.push(format!("{ratio:.2}"));
         cells.push(match arguments.baseline {
             Some(_) => String::new(),
-            None => goal(format!("{most:.1}"), ratio <= most),
+            None => goal(format!("{max:.1}"), ratio <= max),
         });
         table.row(&cells);
         table.step();

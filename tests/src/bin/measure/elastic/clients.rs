@@ -22,18 +22,18 @@ pub(super) struct Library {
 
 impl Library {
     /// `mode` is `plain` or `cluster`.
-    pub(super) fn redis_py(mode: &str, door: SocketAddr) -> Result<Self, Failure> {
+    pub(super) fn redis_py(mode: &str, protocol: SocketAddr) -> Result<Self, Failure> {
         let home = root().join("target/clients/python");
         let python = || Command::new(home.join("bin/python"));
         if !python().args(["-c", "import redis"]).output().is_ok_and(|it| it.status.success()) {
             run(Command::new("python3").args(["-m", "venv"]).arg(&home))?;
             run(python().args(["-m", "pip", "install", "--quiet", "redis"]))?;
         }
-        Self::start("redis-py", python().args(["count.py", &door.port().to_string(), mode]))
+        Self::start("redis-py", python().args(["count.py", &protocol.port().to_string(), mode]))
     }
 
     /// Always in cluster mode.
-    pub(super) fn ioredis(door: SocketAddr) -> Result<Self, Failure> {
+    pub(super) fn ioredis(protocol: SocketAddr) -> Result<Self, Failure> {
         let home = root().join("target/clients");
         if !home.join("node_modules/ioredis").exists() {
             run(Command::new("npm")
@@ -42,12 +42,12 @@ impl Library {
         }
         let mut node = Command::new("node");
         node.env("NODE_PATH", home.join("node_modules"));
-        Self::start("ioredis", node.args(["count.cjs", &door.port().to_string()]))
+        Self::start("ioredis", node.args(["count.cjs", &protocol.port().to_string()]))
     }
 
     /// Always in cluster mode. `None` without Go. With `GO111MODULE=off`, Go takes the library from
     /// `GOPATH` instead of the network.
-    pub(super) fn go_redis(door: SocketAddr) -> Result<Option<Self>, Failure> {
+    pub(super) fn go_redis(protocol: SocketAddr) -> Result<Option<Self>, Failure> {
         let home = root().join("target/clients/go");
         fs::create_dir_all(&home)?;
         let go = |words: &str| run(Command::new("go").args(words.split(' ')).current_dir(&home));
@@ -62,12 +62,12 @@ impl Library {
         }
         go("build -o count count.go")?;
         let mut count = Command::new(home.join("count"));
-        Self::start("go-redis", count.arg(door.port().to_string())).map(Some)
+        Self::start("go-redis", count.arg(protocol.port().to_string())).map(Some)
     }
 
     /// The same, if it knows `SMIGRATED`.
-    pub(super) fn recent_go_redis(door: SocketAddr) -> Result<Option<Self>, Failure> {
-        let Some(library) = Self::go_redis(door)? else { return Ok(None) };
+    pub(super) fn recent_go_redis(protocol: SocketAddr) -> Result<Option<Self>, Failure> {
+        let Some(library) = Self::go_redis(protocol)? else { return Ok(None) };
         let version = library.name.split([' ', '.']).filter_map(|part| part.parse::<u32>().ok());
         if version.ge([9, 18]) {
             return Ok(Some(library));
@@ -91,8 +91,8 @@ impl Library {
         // After `MOVING`, a timer keeps redis-py alive for half a minute.
         self.process.kill()?;
         self.process.wait()?;
-        let (answered, errors, wrong, longest_ms) = serde_json::from_str(&line)?;
-        Ok(Counted { answered, errors, wrong, longest: Duration::from_millis(longest_ms) })
+        let (replied, errors, wrong, longest_ms) = serde_json::from_str(&line)?;
+        Ok(Counted { replied, errors, wrong, longest: Duration::from_millis(longest_ms) })
     }
 }
 

@@ -66,10 +66,10 @@ pub(super) fn nodes(program: &Program, report: &mut Report) -> Result<(), Failur
     })?;
     run.during("resharding and a kill", |cluster| {
         let layout = ring::change(cluster, &["set", "partitions", "auto"]);
-        let least = (0..NODES).map(|at| layout.held(at).len()).min().unwrap_or(0);
+        let min = (0..NODES).map(|at| layout.held(at).len()).min().unwrap_or(0);
         let count = ring::number(cluster, "partitions");
-        let result = format!("{NODES} nodes: {count} partitions, at least {least} on each node");
-        report.check(least == 3 * count as usize / NODES, result);
+        let result = format!("{NODES} nodes: {count} partitions, at least {min} on each node");
+        report.check(min == 3 * count as usize / NODES, result);
         cluster.kill(&[0]);
         report.complete(cluster, KEYS);
         Ok(())

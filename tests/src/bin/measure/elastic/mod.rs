@@ -129,16 +129,16 @@ impl Report {
     }
 
     /// Prints how long something has taken, beside its goal.
-    fn took(what: &str, took: Duration, most: Duration) {
-        Self::time(&format!("{what} {took:.1?}"), &format!("{most:?}"), took <= most);
+    fn took(what: &str, took: Duration, max: Duration) {
+        Self::time(&format!("{what} {took:.1?}"), &format!("{max:?}"), took <= max);
     }
 
     /// A client must not notice planned changes.
     fn undisturbed(&mut self, name: &str, counted: &Counted) {
-        let Counted { answered, errors, wrong, longest } = counted;
+        let Counted { replied, errors, wrong, longest } = counted;
         let first = errors.first().map_or_default(|error| format!(" ({error})"));
         let result =
-            format!("{name}: {answered} INCRs, {} errors{first}, {wrong} wrong", errors.len());
+            format!("{name}: {replied} INCRs, {} errors{first}, {wrong} wrong", errors.len());
         self.check(errors.is_empty() && *wrong == 0, result);
         Self::took("its longest wait is", *longest, LONGEST);
     }

@@ -56,13 +56,13 @@ pub(super) fn replace(
     report: &mut Report,
 ) -> Result<(), Failure> {
     let mut run = filled(Launch::new(program, 3, SEVERAL), KEYS)?;
-    let door = run.nodes.cluster_address(0);
+    let protocol = run.nodes.cluster_address(0);
     let mut libraries = Vec::new();
     if with_libraries {
-        libraries.extend(Library::go_redis(door)?);
-        libraries.extend([Library::redis_py("cluster", door)?, Library::ioredis(door)?]);
+        libraries.extend(Library::go_redis(protocol)?);
+        libraries.extend([Library::redis_py("cluster", protocol)?, Library::ioredis(protocol)?]);
     }
-    let client = ClusterClient::new([format!("redis://{door}/")])?;
+    let client = ClusterClient::new([format!("redis://{protocol}/")])?;
     let smart = Counting::start("smart", move || client.get_connection());
     run.during("four joins", |cluster| {
         for nodes in 4..=7 {

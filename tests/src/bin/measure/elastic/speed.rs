@@ -38,14 +38,14 @@ fn copy_at_once(cluster: &mut Nodes, megabytes: u32, report: &mut Report) -> Res
     let sender = cluster.process(0);
     let before = resident_bytes(sender);
     let begun = Instant::now();
-    let mut most = before;
+    let mut max = before;
     cluster.join("")?;
     while Layout::at(cluster, 0).is_changing(2) {
         Waits::default().add_round(&url)?;
-        most = most.max(resident_bytes(sender));
+        max = max.max(resident_bytes(sender));
     }
     show_speed(cluster, megabytes, f64::from(megabytes) / begun.elapsed().as_secs_f64());
-    let grown = most as f64 / before as f64;
+    let grown = max as f64 / before as f64;
     report.check(grown <= 1.1, format!("memory of the sender: {grown:.2} times as much"));
     Ok(())
 }

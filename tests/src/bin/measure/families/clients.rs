@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, ChildStdout, Stdio};
 use std::time::Duration;
 
-use driftless::answer::bytes_to_json;
+use driftless::reply::bytes_to_json;
 use driftless_tests::cargo::root;
 use driftless_tests::http::Kept;
 use driftless_tests::process::processor_time;

@@ -2,7 +2,7 @@
 
 use std::iter::repeat;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 /// The name of a command and its arguments.
 pub(super) type Command = Vec<Vec<u8>>;
@@ -66,12 +66,12 @@ impl Load {
 /// Replaces the names in a command.
 struct Maker {
     size: u64,
-    chance: Chance,
+    rng: Rng,
 }
 
 impl Maker {
     fn new(size: u64, purpose: u64) -> Self {
-        Self { size, chance: Chance::new(Seed::from_number(size), purpose) }
+        Self { size, rng: Rng::new(Seed::from_number(size), purpose) }
     }
 
     fn command(&mut self, line: &str, number: u64) -> Command {
@@ -102,10 +102,10 @@ impl Maker {
         match name {
             "n" => self.size.to_string(),
             "i" => number.to_string(),
-            "r" => self.chance.up_to(self.size - 1).to_string(),
-            "few" => self.chance.up_to(99).to_string(),
-            "new" => self.chance.up_to(1 << 40).to_string(),
-            "degrees" => format!("{:.5}", self.chance.up_to(999_999) as f64 / 1e5),
+            "r" => self.rng.up_to(self.size - 1).to_string(),
+            "few" => self.rng.up_to(99).to_string(),
+            "new" => self.rng.up_to(1 << 40).to_string(),
+            "degrees" => format!("{:.5}", self.rng.up_to(999_999) as f64 / 1e5),
             "tilde" => "~".to_owned(),
             "bytes" => "0123456789".repeat(self.size as usize / 10).replacen('0', "x", 1),
             "words" => [(); 20].map(|()| self.word()).join(" "),
@@ -116,8 +116,8 @@ impl Maker {
 
     /// A word is about half as common as the word with half its number.
     fn word(&mut self) -> String {
-        let bits = self.chance.up_to(12);
-        format!("w{}", self.chance.up_to((1 << bits) - 1))
+        let bits = self.rng.up_to(12);
+        format!("w{}", self.rng.up_to((1 << bits) - 1))
     }
 
     /// An item takes about 60 bytes.
@@ -128,7 +128,7 @@ impl Maker {
     }
 
     fn vector(&mut self) -> Vec<u8> {
-        let element = |_| f32::from(self.chance.bits() as i16).to_le_bytes();
+        let element = |_| f32::from(self.rng.bits() as i16).to_le_bytes();
         (0..DIMENSIONS).flat_map(element).collect()
     }
 }

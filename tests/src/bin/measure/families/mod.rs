@@ -7,7 +7,7 @@ mod load;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::http::Kept;
 use driftless_tests::info::{Info, connect};
 
@@ -211,7 +211,7 @@ impl Side {
     fn new(server: Server) -> Result<Self, Failure> {
         let url = format!("redis://127.0.0.1:{}/", server.port);
         let mut connection = connect(&url)?;
-        connection.set_read_timeout(Some(PATIENCE))?;
+        connection.set_read_timeout(Some(TIMEOUT))?;
         until("the server takes commands", || redis::cmd("DBSIZE").exec(&mut connection).ok());
         Ok(Self { service: server.into(), url, connection })
     }

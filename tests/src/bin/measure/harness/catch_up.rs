@@ -158,7 +158,7 @@ impl CatchUp {
                 Row::Restart => self.restart_all(nodes, limit, &mut report)?,
                 Row::Wipe | Row::Far => self.refill(row, nodes, limit, &mut report)?,
             }
-            report.copies = most_new(&copies_before, &copies(nodes));
+            report.copies = max_new(&copies_before, &copies(nodes));
             report.longest_gap = lock(meter).longest_gap();
             report.written_mb_s = lock(meter).acknowledged_bytes_per_s() / MB as f64;
             Ok(String::new())
@@ -293,7 +293,7 @@ impl Comeback {
     fn record(&self, nodes: &Nodes, report: &mut Report) {
         report.catch_up = report.catch_up.max(self.begun.elapsed());
         report.sent_bytes += nodes.received(self.at) - self.received_before;
-        report.leader_peak_bytes = report.leader_peak_bytes.max(nodes.most_memory(nodes.leader()));
+        report.leader_peak_bytes = report.leader_peak_bytes.max(nodes.max_memory(nodes.leader()));
     }
 }
 
@@ -344,7 +344,7 @@ fn copies(nodes: &Nodes) -> BTreeMap<String, usize> {
 }
 
 /// The most copies that one partition has begun in between.
-fn most_new(before: &BTreeMap<String, usize>, after: &BTreeMap<String, usize>) -> usize {
+fn max_new(before: &BTreeMap<String, usize>, after: &BTreeMap<String, usize>) -> usize {
     let new = after.iter().map(|(partition, count)| count - before.get(partition).unwrap_or(&0));
     new.max().unwrap_or(0)
 }

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use driftless_core::rng::{Chance, Seed};
-use driftless_tests::cluster::PATIENCE;
+use driftless_core::rng::{Rng, Seed};
+use driftless_tests::cluster::TIMEOUT;
 use redis::{
     Connection, ConnectionLike as _, FromRedisValue, Pipeline, RedisError, RedisResult,
     ToRedisArgs, Value, cmd,
@@ -15,7 +15,7 @@ use redis::{
 
 use super::excuses::Excuse;
 use super::lock;
-use super::round::{Doors, Round, Server};
+use super::round::{Listeners, Round, Server};
 use super::tally::Tally;
 use crate::table::pause;
 
@@ -35,7 +35,7 @@ pub(crate) enum Failed {
     Unknown,
 }
 
-pub(super) type Answer<T = ()> = Result<T, Failed>;
+pub(super) type Reply<T = ()> = Result<T, Failed>;
 
 /// Where a client sits, and where it reports.
 pub(super) struct Seat<'r> {
@@ -56,7 +56,7 @@ pub(crate) struct Client<'r> {
     /// Counts the clients of a workload from 0.
     pub(super) number: usize,
     seat: &'r Seat<'r>,
-    chance: Chance,
+    rng: Rng,
     connection: Option<Connection>,
     /// That of the node when the connection was made.
     incarnation: Option<u64>,
@@ -65,17 +65,17 @@ pub(crate) struct Client<'r> {
 
 impl<'r> Client<'r> {
     pub(super) fn new(number: usize, seat: &'r Seat<'r>, seed: u64) -> Self {
-        let chance = Chance::new(Seed::from_number(seed), number as u64);
-        Self { number, seat, chance, connection: None, incarnation: None, protocol: 2 }
+        let rng = Rng::new(Seed::from_number(seed), number as u64);
+        Self { number, seat, rng, connection: None, incarnation: None, protocol: 2 }
     }
 
     /// Repeats an operation until the round ends, except while the node is down.
-    pub(super) fn repeat(&mut self, mut operation: impl FnMut(&mut Self) -> Answer) {
+    pub(super) fn repeat(&mut self, mut operation: impl FnMut(&mut Self) -> Reply) {
         self.assist(|client| operation(client).map(|()| client.count(1)));
     }
 
     /// Like [`Client::repeat`], but a success does not count as an operation by itself.
-    pub(super) fn assist(&mut self, mut work: impl FnMut(&mut Self) -> Answer) {
+    pub(super) fn assist(&mut self, mut work: impl FnMut(&mut Self) -> Reply) {
         while !self.round().is_over() {
             let serves = self.seat.server.incarnation().is_some();
             self.seat.attempts.fetch_add(u64::from(serves), Ordering::SeqCst);
@@ -91,12 +91,12 @@ impl<'r> Client<'r> {
         &mut self,
         name: &str,
         words: impl ToRedisArgs,
-    ) -> Answer<T> {
+    ) -> Reply<T> {
         self.call(name, |connection| cmd(name).arg(words).query(connection))
     }
 
     /// Sends a pipeline or a transaction.
-    pub(super) fn send<T: FromRedisValue>(&mut self, name: &str, all: &Pipeline) -> Answer<T> {
+    pub(super) fn send<T: FromRedisValue>(&mut self, name: &str, all: &Pipeline) -> Reply<T> {
         if !all.is_transaction() {
             // One refusal says nothing about the other commands of a pipeline.
             return self.call(name, |connection| all.query(connection)).or(Err(Failed::Unknown));
@@ -115,7 +115,7 @@ impl<'r> Client<'r> {
         &mut self,
         name: &str,
         request: impl FnOnce(&mut Connection) -> RedisResult<T>,
-    ) -> Answer<T> {
+    ) -> Reply<T> {
         let mut connection = self.connection.take().map_or_else(|| self.connect(), Ok)?;
         let begun = Instant::now();
         let reply = request(&mut connection);
@@ -128,11 +128,11 @@ impl<'r> Client<'r> {
     /// Reports what `look` finds wrong. Eventual keys get time to converge first.
     pub(super) fn verify(
         &mut self,
-        mut look: impl FnMut(&mut Self) -> Answer<Option<String>>,
-    ) -> Answer {
+        mut look: impl FnMut(&mut Self) -> Reply<Option<String>>,
+    ) -> Reply {
         let begun = Instant::now();
         while let Some(wrong) = look(self)? {
-            if !self.seat.is_eventual || begun.elapsed() > PATIENCE || self.is_harmed() {
+            if !self.seat.is_eventual || begun.elapsed() > TIMEOUT || self.is_harmed() {
                 self.harm(wrong);
                 break;
             }
@@ -160,7 +160,7 @@ impl<'r> Client<'r> {
 
     /// A random number below `count`.
     pub(super) fn draw(&mut self, count: usize) -> usize {
-        self.chance.up_to(count as u64 - 1) as usize
+        self.rng.up_to(count as u64 - 1) as usize
     }
 
     pub(super) fn use_resp3(&mut self) {
@@ -173,11 +173,11 @@ impl<'r> Client<'r> {
     }
 
     pub(super) fn address(&self) -> SocketAddr {
-        self.doors().redis
+        self.listeners().redis
     }
 
-    pub(super) fn doors(&self) -> &'r Doors {
-        &self.seat.server.doors
+    pub(super) fn listeners(&self) -> &'r Listeners {
+        &self.seat.server.listeners
     }
 
     pub(super) fn round(&self) -> &'r Round {
@@ -188,13 +188,13 @@ impl<'r> Client<'r> {
         lock(self.seat.tally).is_harmed()
     }
 
-    fn connect(&mut self) -> Answer<Connection> {
+    fn connect(&mut self) -> Reply<Connection> {
         self.incarnation = Some(self.seat.server.incarnation().ok_or(Failed::Refused)?);
         let keyspace = self.seat.keyspace;
         let url = format!("redis://{}/{keyspace}?protocol={}", self.address(), self.protocol);
         let made = redis::Client::open(url).and_then(|client| {
-            let connection = client.get_connection_with_timeout(PATIENCE)?;
-            connection.set_read_timeout(Some(PATIENCE)).map(|()| connection)
+            let connection = client.get_connection_with_timeout(TIMEOUT)?;
+            connection.set_read_timeout(Some(TIMEOUT)).map(|()| connection)
         });
         made.map_err(|error| {
             self.judge("connecting", Instant::now(), &error);

@@ -27,7 +27,7 @@ pub(super) fn set(cluster: &Cluster, nodes: &[usize], offset_s: i64) -> Result<(
         let mut node = connect(&cluster.url(at))?;
         until("the clock has stepped", || {
             let (shown, _): (i64, i64) = cmd("TIME").query(&mut node).ok()?;
-            let wanted = (driftless::clock::wall().0 / 1_000).cast_signed() + offset_s;
+            let wanted = (driftless::system::clock::wall().0 / 1_000).cast_signed() + offset_s;
             (shown.abs_diff(wanted) < 60).then_some(())
         });
     }

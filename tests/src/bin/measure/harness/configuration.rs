@@ -71,7 +71,7 @@ impl Configuration {
         if self.eventual {
             flags = format!("{flags} --eventual {EVENTUAL_KEYSPACE} --whole-keyspaces 2-15");
         }
-        // A busy machine must not use up a node's patience, or pass for a stalled disk.
+        // A busy machine must not use up a node's timeout, or pass for a stalled disk.
         let common_flags = format!(
             "--maxmemory {maxmemory_mb}mb --maxmemory-policy {policy} --fsync {fsync} \
              --patience-ms 20s --disk-stall-ms 20s --rebalance-ms 1s --retention-s 1d"

@@ -164,15 +164,15 @@ fn reshard(nodes: &Nodes) -> Result<String, Failure> {
 fn drain(nodes: &Nodes, at: usize) -> Result<String, Failure> {
     let before = largest_share(nodes, &ring::settled(nodes, 0));
     let drained = largest_share(nodes, &nodes.change(&format!("DRAIN {}", at + 1))?);
-    nodes.round().room.get_or_init(|| before / drained);
+    nodes.round().headroom.get_or_init(|| before / drained);
     nodes.change(&format!("UNDRAIN {}", at + 1))?;
     Ok(format!("moves from and to node {}", at + 1))
 }
 
 /// The largest part of all keys that one node holds.
 fn largest_share(nodes: &Nodes, layout: &Layout) -> f64 {
-    let most = (0..nodes.len()).map(|at| layout.held(at).len()).max();
-    most.unwrap_or(0) as f64 / layout.partitions() as f64
+    let max = (0..nodes.len()).map(|at| layout.held(at).len()).max();
+    max.unwrap_or(0) as f64 / layout.partitions() as f64
 }
 
 fn upgrade(nodes: &mut Nodes) -> Result<String, Failure> {

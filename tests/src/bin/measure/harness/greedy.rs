@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::process::processor_time;
 use driftless_tests::ulimit::write_script;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -133,12 +133,12 @@ impl Greedy {
 
     /// Three generated waves and those at the limits, between two written ones. Behaviours that
     /// fill the nodes come last, because full nodes refuse the writes of others.
-    fn greeds(&self, seed: u32, chance: &mut Chance) -> Result<Vec<Greed>, String> {
+    fn greeds(&self, seed: u32, rng: &mut Rng) -> Result<Vec<Greed>, String> {
         if !self.only.is_empty() {
             return self.only.iter().map(|name| greed(name, seed)).collect();
         }
         let mut drawn = ALL.to_vec();
-        drawn.sort_by_cached_key(|_| chance.bits());
+        drawn.sort_by_cached_key(|_| rng.bits());
         drawn.truncate(2 * MIXED);
         drawn.sort_by_key(|behaviour| behaviour.fills);
         let [first, last] = [&drawn[..MIXED], &drawn[MIXED..]].map(|it| Greed::Written(it.into()));
@@ -149,7 +149,7 @@ impl Greedy {
 
     /// Returns the longest wait of a modest client.
     fn play(&self, seed: u32, program: &Program) -> Result<Duration, Failure> {
-        let chance = &mut Chance::new(Seed::from_number(seed.into()), 0);
+        let rng = &mut Rng::new(Seed::from_number(seed.into()), 0);
         // Only greedy keys have a TTL, so eviction excuses no loss.
         // By default, only keyspace 0 has keys in several partitions.
         let engines = self.engines.unwrap_or([1, 4][seed as usize / 8 % 2]);
@@ -158,22 +158,22 @@ impl Greedy {
              --maxmemory-policy {} --max-result-bytes {}",
             [1, 16][seed as usize % 2].max(engines),
             ["3", "0,3"][seed as usize / 2 % 2],
-            pick(&["noeviction", "volatile-lru"], chance),
+            pick(&["noeviction", "volatile-lru"], rng),
             self.result_limit.unwrap_or(0) << 20,
         );
         let io_threads = self.io_threads.unwrap_or([0, 0, 2][seed as usize % 3]);
         println!("  {flags} --io-threads {io_threads}");
         // The last node may miss half of the last wave, and then has to catch up under load.
-        let steady = NODES - usize::from(self.only.is_empty() && chance.chance(1, 3));
+        let steady = NODES - usize::from(self.only.is_empty() && rng.chance(1, 3));
         let mut waves = Vec::new();
-        for greed in self.greeds(seed, chance)? {
+        for greed in self.greeds(seed, rng)? {
             let counts = match greed {
                 _ if greed.is_at_limits() => &[2, 10],
                 Greed::Written(_) => &CLIENTS[..],
                 Greed::Generated(..) => &CLIENTS[2..],
             };
-            let clients = self.clients.unwrap_or(pick(counts, chance));
-            waves.push(Wave { greed, clients, node: chance.up_to(steady as u64 - 1) as usize });
+            let clients = self.clients.unwrap_or(pick(counts, rng));
+            waves.push(Wave { greed, clients, node: rng.up_to(steady as u64 - 1) as usize });
         }
         let switch = Arc::default();
         let workloads: Vec<Box<dyn Workload>> = vec![
@@ -314,7 +314,7 @@ fn spend(time: Duration, nodes: &mut Nodes) -> Result<(), Failure> {
 
 /// Describes the peak resident memory of the nodes. Fails if one has passed its limit.
 fn peaks(nodes: &Nodes, cap: u64) -> Result<String, Failure> {
-    let peaks: Vec<_> = (0..NODES).map(|at| nodes.most_memory(at)).collect();
+    let peaks: Vec<_> = (0..NODES).map(|at| nodes.max_memory(at)).collect();
     let text = format!("peak memory {:?} MB", peaks.iter().map(|it| it >> 20).collect::<Vec<_>>());
     if peaks.iter().all(|peak| *peak <= cap) {
         Ok(text)

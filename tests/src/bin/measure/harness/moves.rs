@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use driftless::disk::parse_name;
 use driftless_core::FileId;
-use driftless_tests::cluster::{Cluster, PATIENCE, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, until};
 use driftless_tests::info::Info;
 use driftless_tests::ring::{self, Layout};
 
@@ -94,7 +94,7 @@ impl Logs {
     /// Waits for a step of a partition, or of any. Returns the node and the partition.
     fn wait_for(&mut self, step: &str, of: Option<usize>) -> Result<(usize, usize), Failure> {
         let begun = Instant::now();
-        while begun.elapsed() < PATIENCE {
+        while begun.elapsed() < TIMEOUT {
             for (at, (file, text)) in self.0.iter_mut().enumerate() {
                 file.read_to_string(text)?;
                 let lines = text.lines().filter(|line| line.contains(step));

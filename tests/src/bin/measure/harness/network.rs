@@ -64,7 +64,7 @@ enum Route {
 
 impl Network {
     /// Adds the next node, by its address for nodes and those for clients.
-    pub(super) fn add(&mut self, node: SocketAddr, doors: &[SocketAddr]) -> io::Result<()> {
+    pub(super) fn add(&mut self, node: SocketAddr, listeners: &[SocketAddr]) -> io::Result<()> {
         let socket = Arc::new(UdpSocket::bind((HOST, node.port()))?);
         let links = self.links.clone();
         let mut state = lock(&self.links.state);
@@ -72,7 +72,9 @@ impl Network {
         state.gossip.push((node, socket.clone()));
         drop(state);
         spawn(move || links.pass_datagrams(&socket, at));
-        doors.iter().try_for_each(|door| self.relay(HOST, door.port(), Route::Known(None)))?;
+        listeners
+            .iter()
+            .try_for_each(|protocol| self.relay(HOST, protocol.port(), Route::Known(None)))?;
         self.relay(HOST, node.port(), Route::ByHello(at))
     }
 

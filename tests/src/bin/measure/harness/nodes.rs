@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+use driftless_tests::cluster::{Cluster, TIMEOUT, binary, until};
 use driftless_tests::info::{Info, connect};
 use driftless_tests::ring::{self, Layout};
 use redis::{Value, cmd};
@@ -246,7 +246,7 @@ impl Nodes {
             match cmd("RING").arg(words.split(' ').collect::<Vec<_>>()).query(&mut connect(&url)?) {
                 Ok(Value::Int(epoch)) => return Ok(epoch.cast_unsigned()),
                 Ok(_) => return Ok(0),
-                Err(_) if begun.elapsed() < PATIENCE => pause(Duration::from_millis(100)),
+                Err(_) if begun.elapsed() < TIMEOUT => pause(Duration::from_millis(100)),
                 Err(error) => return Err(format!("RING {words}: {error}").into()),
             }
         }
@@ -264,8 +264,8 @@ impl Nodes {
 
     /// The node that leads the most partitions.
     pub(super) fn leader(&self) -> usize {
-        let most = || self.running().into_iter().map(|at| (self.led_by(at), at)).max();
-        until("a node leads", || most().filter(|(led, _)| *led > 0)).1
+        let max = || self.running().into_iter().map(|at| (self.led_by(at), at)).max();
+        until("a node leads", || max().filter(|(led, _)| *led > 0)).1
     }
 
     /// Each node has a zone of its own, if leaders are to be moved.
@@ -325,9 +325,9 @@ impl Nodes {
         let at = self.cluster.reserve();
         self.servers.push(Server::new(&self.cluster, at));
         self.install_program(at);
-        let doors = [self.address(at), self.cluster_address(at), self.http_address(at)];
+        let listeners = [self.address(at), self.cluster_address(at), self.http_address(at)];
         if let Some(network) = &mut self.network {
-            network.add(self.cluster.nodes_address(at), &doors)?;
+            network.add(self.cluster.nodes_address(at), &listeners)?;
             self.cluster.set_variable(at, "DRIFTLESS_ADVERTISE", &HOST.to_string());
         }
         if self.launch.events.contains(&Event::KillInMove) {

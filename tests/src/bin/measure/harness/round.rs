@@ -11,7 +11,7 @@ use driftless_tests::cluster::Cluster;
 use super::lock;
 
 /// The addresses at which a node listens.
-pub(super) struct Doors {
+pub(super) struct Listeners {
     pub(super) redis: SocketAddr,
     pub(super) cluster_mode: SocketAddr,
     pub(super) http: SocketAddr,
@@ -22,14 +22,14 @@ pub(super) struct Doors {
 
 /// A node as its clients see it.
 pub(super) struct Server {
-    pub(super) doors: Doors,
+    pub(super) listeners: Listeners,
     /// Counts starts and stops, so it is odd while the node serves.
     changes: AtomicU64,
 }
 
 impl Server {
     pub(super) fn new(cluster: &Cluster, at: usize) -> Arc<Self> {
-        let doors = Doors {
+        let listeners = Listeners {
             redis: cluster.address(at),
             cluster_mode: cluster.cluster_address(at),
             http: cluster.http_address(at),
@@ -37,7 +37,7 @@ impl Server {
             grpc: cluster.grpc_address(at),
             peers: cluster.nodes_address(at),
         };
-        Arc::new(Self { doors, changes: AtomicU64::new(0) })
+        Arc::new(Self { listeners, changes: AtomicU64::new(0) })
     }
 
     /// A number that differs after each restart. `None` while the node is down.
@@ -61,7 +61,7 @@ pub(super) struct Round {
     /// When the other nodes served all keys again.
     pub(super) failover: OnceLock<Instant>,
     /// The part of their keys that full nodes had room for, if they had to take further copies.
-    pub(super) room: OnceLock<f64>,
+    pub(super) headroom: OnceLock<f64>,
     /// The number of reshardings that have begun.
     pub(super) reshardings: AtomicU64,
     /// Whether a node was stopped by SIGTERM.

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 
 use super::client::{Client, RETRY, Seat};
 use super::round::Round;
@@ -192,14 +192,14 @@ fn await_progress(seats: &[Vec<Seat<'_>>], operations: u64) -> Result<(), Failur
         let attempts = (before.0 + ATTEMPTS).saturating_sub(now.0);
         u64::from(matters) * (attempts + (before.1 + operations.max(1)).saturating_sub(now.1))
     };
-    let mut least = u64::MAX;
+    let mut min = u64::MAX;
     let mut since = Instant::now();
     // A client's own time limit runs out first, and names the command.
-    while since.elapsed() < 2 * PATIENCE {
+    while since.elapsed() < 2 * TIMEOUT {
         match before.iter().map(missing).sum() {
             0 => return Ok(()),
-            now if now < least => {
-                least = now;
+            now if now < min => {
+                min = now;
                 since = Instant::now();
             }
             _ => (),

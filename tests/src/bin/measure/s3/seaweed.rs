@@ -123,7 +123,7 @@ impl Seaweed {
         }
     }
 
-    /// The texts of the elements with this name, in the answer to a question about the bucket.
+    /// The texts of the elements with this name, in the reply to a question about the bucket.
     fn list(&self, question: &str, name: &str) -> Option<Vec<String>> {
         let body = self.ask(S3, "GET", &format!("/{BUCKET}{question}"))?.body;
         let xml = String::from_utf8(body).ok()?;
@@ -131,7 +131,7 @@ impl Seaweed {
         xml.split(&open).skip(1).map(|rest| Some(rest.split_once('<')?.0.to_owned())).collect()
     }
 
-    /// The answer of a service, if it is a good one.
+    /// The reply of a service, if it is a good one.
     fn ask(&self, service: usize, method: &str, path: &str) -> Option<Response> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports[service][0]));
         let response =

@@ -6,7 +6,7 @@ use std::iter::once;
 use driftless_core::command::lookup;
 use driftless_core::command::spec::{Argument, Spec};
 use driftless_core::rdb::{self, HashField};
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use crate::same_as_redis::encoded::{DIGESTS, ENCODINGS};
 use crate::same_as_redis::scripts;
@@ -71,7 +71,7 @@ const OPTIONS: [&str; 10] =
 
 /// Makes commands.
 pub(super) struct Maker<'a> {
-    pub(super) chance: Chance,
+    pub(super) rng: Rng,
     pub(super) known: &'a Known,
 }
 
@@ -80,7 +80,7 @@ impl Maker<'_> {
     pub(super) fn commands(&mut self, count: usize) -> Vec<Command> {
         let mut commands = Vec::with_capacity(count);
         while commands.len() < count {
-            match self.chance.up_to(400) {
+            match self.rng.up_to(400) {
                 0 => commands.push(Command::of(&["PEXPIRE", self.one_of(&KEYS), "1"])),
                 1..=10 => self.transaction(&mut commands),
                 11..=14 => self.on_a_field(&mut commands),
@@ -89,11 +89,11 @@ impl Maker<'_> {
                 394..=396 => {
                     let key = self.one_of(&KEYS);
                     let value = self.one_of(&VALUES);
-                    commands.extend(scripts::series(key, value, &mut self.chance));
+                    commands.extend(scripts::series(key, value, &mut self.rng));
                 }
                 360..394 => {
                     let command = self.command(&["multi", "watch"]);
-                    commands.push(scripts::within_script(command, &mut self.chance));
+                    commands.push(scripts::within_script(command, &mut self.rng));
                 }
                 _ => commands.push(self.command(&["multi", "watch"])),
             }
@@ -119,17 +119,17 @@ impl Maker<'_> {
     }
 
     fn transaction(&mut self, commands: &mut Vec<Command>) {
-        if self.chance.chance(1, 2) {
+        if self.rng.chance(1, 2) {
             let keys = [self.one_of(&KEYS), self.one_of(&KEYS)];
             commands.push(Command::of(&["WATCH", keys[0], keys[1]]));
-            let others = 0..self.chance.up_to(3);
+            let others = 0..self.rng.up_to(3);
             let others = others.map(|_| self.command(&["multi", "watch", "ltrim"]));
             commands.extend(others.filter(|command| command.spec.docs.group != "stream"));
         }
         commands.push(Command::of(&["MULTI"]));
-        let queued = 0..self.chance.up_to(6);
+        let queued = 0..self.rng.up_to(6);
         commands.extend(queued.map(|_| self.command(&["exec", "discard"])));
-        let end = if self.chance.chance(1, 10) { "DISCARD" } else { "EXEC" };
+        let end = if self.rng.chance(1, 10) { "DISCARD" } else { "EXEC" };
         commands.push(Command::of(&[end]));
     }
 
@@ -149,7 +149,7 @@ impl Maker<'_> {
         let spec = loop {
             let spec = self.one_of(&self.known.specs);
             // Commands without key arguments are rare.
-            if !spec.keys.is_empty() || self.chance.chance(1, 10) {
+            if !spec.keys.is_empty() || self.rng.chance(1, 10) {
                 break spec;
             }
         };
@@ -165,32 +165,32 @@ impl Maker<'_> {
             return command;
         }
         // Several arguments of a command depend on one count.
-        let count = self.chance.between(1, 3);
+        let count = self.rng.between(1, 3);
         self.arguments(spec.docs.arguments, count, &mut command);
-        if self.chance.chance(1, 8) {
+        if self.rng.chance(1, 8) {
             self.spoil(&mut command.words);
         }
         command
     }
 
     pub(super) fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.chance.up_to(all.len() as u64 - 1) as usize]
+        all[self.rng.up_to(all.len() as u64 - 1) as usize]
     }
 
     fn in_any_case(&mut self, word: &str) -> Vec<u8> {
-        let lower = self.chance.chance(1, 4);
+        let lower = self.rng.chance(1, 4);
         if lower { word.to_lowercase().into_bytes() } else { word.to_uppercase().into_bytes() }
     }
 
     fn arguments(&mut self, all: &[Argument], count: u64, command: &mut Command) {
         for argument in all {
-            if argument.optional && !self.chance.chance(1, 3)
+            if argument.optional && !self.rng.chance(1, 3)
                 || !self.known.has(command.spec, argument)
             {
                 continue;
             }
             let times = if argument.multiple { count } else { 1 };
-            let every = self.chance.chance(1, 4);
+            let every = self.rng.chance(1, 4);
             for time in 0..times {
                 if let Some(token) = argument.token
                     && (time == 0 || every)
@@ -213,7 +213,7 @@ impl Maker<'_> {
             _ if argument.name == "serialized-value" => return command.words.push(self.payload()),
             _ if argument.name == "ttl" => self.one_of(&["0", "0", "-1", "4000000000000"]).into(),
             _ if argument.name == "encoding" => self.one_of(&ENCODINGS).to_owned(),
-            _ if argument.name == "bit" => self.chance.up_to(1).to_string(),
+            _ if argument.name == "bit" => self.rng.up_to(1).to_string(),
             _ if argument.name.ends_with("-digest") => self.one_of(&DIGESTS).to_owned(),
             "key" => self.one_of(&KEYS).to_owned(),
             "double" => self.one_of(&DOUBLES).to_owned(),
@@ -228,7 +228,7 @@ impl Maker<'_> {
     fn payload(&mut self) -> Vec<u8> {
         let value = self.one_of(&VALUES).as_bytes();
         let mut payload = Vec::new();
-        rdb::put_payload(&mut payload, |out| match self.chance.up_to(4) {
+        rdb::put_payload(&mut payload, |out| match self.rng.up_to(4) {
             0 => rdb::put_text(out, value.len(), once(value)),
             1 => rdb::put_list(out, 1, once(value)),
             2 => rdb::put_set(out, 1, once(value)),
@@ -241,32 +241,32 @@ impl Maker<'_> {
     /// A number that fits the argument's name.
     fn integer(&mut self, name: &str, count: u64) -> i64 {
         let unit = if name.contains("milliseconds") { 1000 } else { 1 };
-        let most = if name.starts_with("num") {
+        let max = if name.starts_with("num") {
             return count.cast_signed();
-        } else if name == "cursor" && self.chance.chance(3, 4) {
+        } else if name == "cursor" && self.rng.chance(3, 4) {
             return 0;
         } else if name.contains("seconds") {
             // The times are distant, so that no key expires during the comparison. They also differ
             // by more than the time between two commands.
-            let least = if name.contains("unix") { 3_000_000_000 } else { 100_000 };
-            return if self.chance.chance(1, 10) {
+            let min = if name.contains("unix") { 3_000_000_000 } else { 100_000 };
+            return if self.rng.chance(1, 10) {
                 -1
             } else {
-                unit * self.chance.between(least, 4_000_000_000).cast_signed()
+                unit * self.rng.between(min, 4_000_000_000).cast_signed()
             };
         } else if name.ends_with("db") || name == "index" {
             2
         } else {
             12
         };
-        self.chance.up_to(most).cast_signed() - i64::from(self.chance.chance(1, 4)) * 5
+        self.rng.up_to(max).cast_signed() - i64::from(self.rng.chance(1, 4)) * 5
     }
 
     /// Makes one mistake.
     pub(super) fn spoil(&mut self, words: &mut Vec<Vec<u8>>) {
-        let at = self.chance.up_to(words.len() as u64 - 1) as usize;
+        let at = self.rng.up_to(words.len() as u64 - 1) as usize;
         // The name of the command stays.
-        match if at == 0 { 0 } else { self.chance.up_to(3) } {
+        match if at == 0 { 0 } else { self.rng.up_to(3) } {
             0 => words.push(self.one_of(&OPTIONS).into()),
             1 => drop(words.remove(at)),
             2 => words.insert(at, words[at].clone()),
@@ -297,10 +297,10 @@ mod tests {
     #[test]
     fn most_commands_have_a_fitting_number_of_arguments() {
         for spec in every().filter(|spec| !spec.keys.is_empty()) {
-            let chance = Chance::new(Seed::from_number(1), 0);
+            let rng = Rng::new(Seed::from_number(1), 0);
             let mut known = Known::default();
             known.specs.push(spec);
-            let mut maker = Maker { chance, known: &known };
+            let mut maker = Maker { rng, known: &known };
             let names = spec.name.split('|').count();
             let mut fits = 0;
             for _ in 0..100 {

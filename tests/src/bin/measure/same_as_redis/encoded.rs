@@ -13,7 +13,7 @@ impl Maker<'_> {
     /// Adds a series on one of these kinds of values. It leaves out what this Redis lacks.
     pub(super) fn on_encoded_values(&mut self, commands: &mut Vec<Command>) {
         let key = self.one_of(&KEYS);
-        let lines = match self.chance.up_to(2) {
+        let lines = match self.rng.up_to(2) {
             0 => self.on_a_bitmap(key),
             1 => self.on_an_estimate(key),
             _ => self.on_places(key),
@@ -30,15 +30,14 @@ impl Maker<'_> {
         for _ in 0..12 {
             let at = self.bit_offset();
             let other = self.bit_offset();
-            let bit = self.chance.up_to(1);
+            let bit = self.rng.up_to(1);
             let encoding = self.one_of(&ENCODINGS);
             let unit = self.one_of(&["BIT", "BYTE"]);
-            let number =
-                self.chance.up_to(u64::MAX - 1).cast_signed() >> self.chance.between(1, 63);
+            let number = self.rng.up_to(u64::MAX - 1).cast_signed() >> self.rng.between(1, 63);
             let overflow = self.one_of(&["WRAP", "SAT", "FAIL"]);
             let change = self.one_of(&["SET", "INCRBY"]);
             let operation = self.one_of(&["AND", "OR", "XOR", "DIFF", "DIFF1", "ANDOR", "ONE"]);
-            lines.push(match self.chance.up_to(9) {
+            lines.push(match self.rng.up_to(9) {
                 0 | 1 => format!("SETBIT {key} {at} {bit}"),
                 2..=4 => format!(
                     "BITFIELD {key} OVERFLOW {overflow} {change} {encoding} {at} {number} \
@@ -58,16 +57,16 @@ impl Maker<'_> {
     fn bit_offset(&mut self) -> u64 {
         const BLOCK_BITS: u64 = 8 * (16 << 10);
         let within = self.one_of(&[70, BLOCK_BITS]);
-        (self.chance.up_to(4) * BLOCK_BITS + self.chance.up_to(within)).saturating_sub(35).max(1)
+        (self.rng.up_to(4) * BLOCK_BITS + self.rng.up_to(within)).saturating_sub(35).max(1)
     }
 
     /// It grows from sparse to dense. PFCOUNT of one key gets a copy, which Redis may change.
     fn on_an_estimate(&mut self, key: &str) -> Vec<String> {
         let mut lines = Vec::new();
         for _ in 0..4 {
-            let most = self.one_of(&[3, 100, 1_500]);
-            let count = 0..self.chance.between(1, most);
-            let elements: Vec<_> = count.map(|_| self.chance.up_to(1 << 40).to_string()).collect();
+            let max = self.one_of(&[3, 100, 1_500]);
+            let count = 0..self.rng.between(1, max);
+            let elements: Vec<_> = count.map(|_| self.rng.up_to(1 << 40).to_string()).collect();
             lines.extend([
                 format!("PFADD {} {}", self.one_of(&[key, "copy"]), elements.join(" ")),
                 format!("PFCOUNT {key} copy"),
@@ -97,7 +96,7 @@ impl Maker<'_> {
             let unit = self.one_of(&["km", "mi"]);
             let from = point(self);
             let order = self.one_of(&["", " ASC", " DESC", " COUNT 5", " COUNT 5 ANY DESC"]);
-            lines.push(match self.chance.up_to(3) {
+            lines.push(match self.rng.up_to(3) {
                 0 => format!("GEORADIUS {key} {from} {width} {unit}{order} WITHDIST WITHCOORD"),
                 1 => format!("GEORADIUSBYMEMBER_RO {key} m3 {width} {unit}{order} WITHHASH"),
                 2 => format!(
@@ -114,6 +113,6 @@ impl Maker<'_> {
 
     /// A number that is at most `reach` away from `middle`.
     fn around(&mut self, middle: f64, reach: f64) -> f64 {
-        middle + reach * (f64::from(self.chance.up_to(2_000_000) as u32) / 1e6 - 1.0)
+        middle + reach * (f64::from(self.rng.up_to(2_000_000) as u32) / 1e6 - 1.0)
     }
 }

@@ -65,7 +65,7 @@ pub(super) fn left_out(spec: &Spec) -> Option<&'static str> {
 pub(super) struct Meant {
     /// The command, or the first letters of several commands.
     command: &'static str,
-    /// Whether the answers of redis-server and Driftless differ in this way.
+    /// Whether the replies of redis-server and Driftless differ in this way.
     fits: fn(&str, &str) -> bool,
     /// The reason.
     pub(super) why: &'static str,
@@ -136,7 +136,7 @@ const MEANT: [Meant; 13] = [
     Meant {
         command: "object|encoding",
         fits: |redis, own| {
-            let is_one_of = |answer: &str, all: &[&str]| all.iter().any(|one| answer.contains(one));
+            let is_one_of = |reply: &str, all: &[&str]| all.iter().any(|one| reply.contains(one));
             is_one_of(redis, &LARGE) && is_one_of(own, &["intset", "listpack"])
                 || redis.ends_with("listpackex\r\n") && own.ends_with("listpack\r\n")
                 || is_one_of(redis, &STRINGS) && is_one_of(own, &STRINGS)
@@ -163,7 +163,7 @@ const MEANT: [Meant; 13] = [
 ];
 const _: () = assert!(MEANT.len() <= 30, "differences are the exception");
 
-/// Names in the answer of `COMMAND INFO`.
+/// Names in the reply of `COMMAND INFO`.
 const OTHER_ROWS: [&str; 9] = [
     "\neval",
     "\nfcall",
@@ -193,13 +193,13 @@ fn is_same_sum(redis: &str, own: &str) -> bool {
 }
 
 /// The number in a bulk string.
-fn number(answer: &str) -> Option<f64> {
-    answer.strip_prefix('$')?.lines().nth(1)?.parse().ok()
+fn number(reply: &str) -> Option<f64> {
+    reply.strip_prefix('$')?.lines().nth(1)?.parse().ok()
 }
 
-/// The lines of an answer, without lengths, and each number in the same form.
-fn numbers(answer: &str) -> impl Iterator<Item = String> {
-    let lines = answer.lines().filter(|line| !line.starts_with('$'));
+/// The lines of a reply, without lengths, and each number in the same form.
+fn numbers(reply: &str) -> impl Iterator<Item = String> {
+    let lines = reply.lines().filter(|line| !line.starts_with('$'));
     lines.map(|line| {
         let number = line.trim_start_matches(',').parse::<f64>();
         // Adding 0.0 removes the sign of a negative zero.

@@ -1,14 +1,14 @@
-//! `measure same-as-redis`: random commands, sent to Driftless and to redis-server. Their answers
+//! `measure same-as-redis`: random commands, sent to Driftless and to redis-server. Their replies
 //! must be the same, byte for byte. With one node, the events of keys are compared as well.
-//! Before that, it compares random choices, and the answers to connections that wait.
+//! Before that, it compares random choices, and the replies to connections that wait.
 
-mod answers;
 mod avoided;
 mod commands;
 mod encoded;
 mod kills;
 mod meant;
 mod partitions;
+mod replies;
 mod scripts;
 mod servers;
 mod spread;
@@ -22,7 +22,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cluster::{Cluster, binary, until};
 
 use crate::Failure;
@@ -38,7 +38,7 @@ const EPISODE: u64 = 200;
 /// Connections wait in one of this many episodes.
 const WAITS_EVERY: usize = 10;
 /// The comparison stops at this number of differences.
-const MOST_DIFFERENCES: usize = 20;
+const MAX_DIFFERENCES: usize = 20;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct SameAsRedis {
@@ -79,19 +79,19 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
         let node = next.next().expect("there are nodes");
         Both::connect(beside, *node, resp3)
     };
-    let mut doors = [connect(false)?, connect(true)?];
+    let mut listeners = [connect(false)?, connect(true)?];
     println!("nodes: {}; beside {version}, with RESP2 and RESP3 in turns", arguments.nodes);
     let episodes = arguments.commands.div_ceil(EPISODE);
     let seeds = (arguments.seed..).take(episodes as usize);
     let waiting = seeds.clone().step_by(WAITS_EVERY).filter(|_| is_whole);
-    let others = spread::compare(&mut doors[0])? + waiters::compare(beside, &nodes, waiting)?;
+    let others = spread::compare(&mut listeners[0])? + waiters::compare(beside, &nodes, waiting)?;
     if let (&[own], true) = (&nodes[..], is_whole) {
         // The events of several leaders would have no common order.
-        for both in &mut doors {
+        for both in &mut listeners {
             both.hear_events(beside, own)?;
         }
     }
-    let known = Known::ask(&mut doors[0])?;
+    let known = Known::ask(&mut listeners[0])?;
     let (mut kills, _cluster) = match arguments.kill_every {
         Some(every) => (Some(Kills::begin(cluster, every)), None),
         None => (None, Some(cluster)),
@@ -99,13 +99,13 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
     let mut outcome = Outcome { partitions: arguments.partitions, ..Outcome::default() };
     let table = Table::new(&["command               ", "answers", "errors"], episodes);
     for seed in seeds {
-        let chance = Chance::new(Seed::from_number(seed), 0);
-        let mut commands = Maker { chance, known: &known }.commands(EPISODE as usize);
+        let rng = Rng::new(Seed::from_number(seed), 0);
+        let mut commands = Maker { rng, known: &known }.commands(EPISODE as usize);
         if !is_whole {
             partitions::adapt(&mut commands);
         }
         let resp3 = seed % 2 == 1;
-        let both = &mut doors[usize::from(resp3)];
+        let both = &mut listeners[usize::from(resp3)];
         match both.play(&commands) {
             Ok(None) => {}
             Ok(Some(found)) if kills.is_some() && found.own.starts_with(b"-TRYAGAIN") => {
@@ -119,12 +119,12 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
             }
             Err(error) => return Err(error.into()),
         }
-        if outcome.known.len() >= MOST_DIFFERENCES {
+        if outcome.known.len() >= MAX_DIFFERENCES {
             break;
         }
         table.step();
     }
-    show(&table, &doors);
+    show(&table, &listeners);
     drop(table);
     if let Some(kills) = &mut kills {
         let killed = kills.end();
@@ -150,17 +150,17 @@ fn start(arguments: &SameAsRedis) -> Result<Cluster, Failure> {
     Ok(cluster)
 }
 
-/// Prints how often each command was compared, and why some answers may differ.
-fn show(table: &Table, doors: &[Both]) {
+/// Prints how often each command was compared, and why some replies may differ.
+fn show(table: &Table, listeners: &[Both]) {
     let mut counts: BTreeMap<&str, [u64; 2]> = BTreeMap::new();
-    for (name, [answers, errors]) in doors.iter().flat_map(|both| &both.counts) {
+    for (name, [replies, errors]) in listeners.iter().flat_map(|both| &both.counts) {
         let sum = counts.entry(name).or_default();
-        *sum = [sum[0] + answers, sum[1] + errors];
+        *sum = [sum[0] + replies, sum[1] + errors];
     }
-    for (name, [answers, errors]) in counts {
-        table.row(&[format!("{name:<22}"), answers.to_string(), errors.to_string()]);
+    for (name, [replies, errors]) in counts {
+        table.row(&[format!("{name:<22}"), replies.to_string(), errors.to_string()]);
     }
-    for why in doors.iter().flat_map(|both| &both.meant).collect::<BTreeSet<_>>() {
+    for why in listeners.iter().flat_map(|both| &both.meant).collect::<BTreeSet<_>>() {
         println!("intended difference: {why}");
     }
 }
@@ -179,7 +179,7 @@ impl Outcome {
     /// Prints a difference, unless a similar one is known.
     fn note(&mut self, seed: u64, mut commands: Vec<Command>, found: &Difference, both: &mut Both) {
         let name = commands[found.at].spec.name;
-        let start = |answer: &[u8]| answer[..answer.len().min(16)].to_vec();
+        let start = |reply: &[u8]| reply[..reply.len().min(16)].to_vec();
         if !self.known.insert((name, start(&found.redis), start(&found.own))) {
             return;
         }

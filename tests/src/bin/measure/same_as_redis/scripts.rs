@@ -1,7 +1,7 @@
 //! Scripts and functions among the random commands.
 
 use driftless_core::command::spec::flag::NOSCRIPT;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 
 use crate::same_as_redis::commands::Command;
 
@@ -43,32 +43,32 @@ const LIBRARIES: [&str; 5] = [
     "#!lua\n",
 ];
 
-/// The same command within a script, if its answer can be compared there. It keeps its own row,
+/// The same command within a script, if its reply can be compared there. It keeps its own row,
 /// which says how.
-pub(super) fn within_script(command: Command, chance: &mut Chance) -> Command {
+pub(super) fn within_script(command: Command, rng: &mut Rng) -> Command {
     let Command { spec, words } = &command;
     let is_plain = !spec.keys.is_empty() && !spec.has(NOSCRIPT) && !spec.name.contains('|');
     if !is_plain || spec.name.ends_with("scan") {
         return command;
     }
-    let head = ["EVAL", one_of(&WRAPPERS, chance), "0"].map(Vec::from);
+    let head = ["EVAL", one_of(&WRAPPERS, rng), "0"].map(Vec::from);
     Command { spec, words: [&head, &words[..]].concat() }
 }
 
 /// A few commands on scripts or on functions.
-pub(super) fn series(key: &str, value: &str, chance: &mut Chance) -> Vec<Command> {
+pub(super) fn series(key: &str, value: &str, rng: &mut Rng) -> Vec<Command> {
     // Redis cuts errors at a zero, and a line break in one breaks its protocol.
     let value = if value.contains('\n') { "plain" } else { value };
-    let script = one_of(&SCRIPTS, chance);
+    let script = one_of(&SCRIPTS, rng);
     let sha = sha1_smol::Sha1::from(script).digest().to_string();
-    let [one, other] = [(); 2].map(|()| one_of(&LIBRARIES, chance));
-    let name = one_of(&["f", "F", "g"], chance);
-    let lines: &[&[&str]] = match chance.up_to(3) {
-        0 => &[&[one_of(&["EVAL", "EVAL_RO"], chance), script, "1", key, value]],
+    let [one, other] = [(); 2].map(|()| one_of(&LIBRARIES, rng));
+    let name = one_of(&["f", "F", "g"], rng);
+    let lines: &[&[&str]] = match rng.up_to(3) {
+        0 => &[&[one_of(&["EVAL", "EVAL_RO"], rng), script, "1", key, value]],
         1 => &[
             &["SCRIPT", "FLUSH"],
             &["EVALSHA", &sha, "0"],
-            &[one_of(&["EVAL", "EVAL_RO"], chance), script, "1", key, value],
+            &[one_of(&["EVAL", "EVAL_RO"], rng), script, "1", key, value],
             &["SCRIPT", "EXISTS", &sha, value],
         ],
         2 => &[
@@ -79,8 +79,8 @@ pub(super) fn series(key: &str, value: &str, chance: &mut Chance) -> Vec<Command
         _ => &[
             &["FUNCTION", "FLUSH"],
             &["FUNCTION", "LOAD", one],
-            &["FUNCTION", "LOAD", one_of(&["REPLACE", "REPLACE", "OTHER"], chance), other],
-            &[one_of(&["FCALL", "FCALL_RO"], chance), name, "1", key, value],
+            &["FUNCTION", "LOAD", one_of(&["REPLACE", "REPLACE", "OTHER"], rng), other],
+            &[one_of(&["FCALL", "FCALL_RO"], rng), name, "1", key, value],
             &["FUNCTION", "LIST", "LIBRARYNAME", "l", "WITHCODE"],
             &["FUNCTION", "STATS"],
             &["FUNCTION", "DELETE", "l"],
@@ -89,6 +89,6 @@ pub(super) fn series(key: &str, value: &str, chance: &mut Chance) -> Vec<Command
     lines.iter().map(|words| Command::of(words)).collect()
 }
 
-fn one_of<'a>(all: &[&'a str], chance: &mut Chance) -> &'a str {
-    all[chance.up_to(all.len() as u64 - 1) as usize]
+fn one_of<'a>(all: &[&'a str], rng: &mut Rng) -> &'a str {
+    all[rng.up_to(all.len() as u64 - 1) as usize]
 }

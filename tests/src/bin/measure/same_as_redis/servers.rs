@@ -9,13 +9,13 @@ use std::time::Duration;
 use driftless_core::command::spec::flag;
 use driftless_core::resp::decode;
 
-use crate::same_as_redis::answers::{are_same, each_answer};
 use crate::same_as_redis::commands::Command;
 use crate::same_as_redis::meant::meant;
+use crate::same_as_redis::replies::{are_same, each_reply};
 use crate::table::pause;
 
-/// Time limit for an answer. No command takes longer, even while a node is down.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Time limit for a reply. No command takes longer, even while a node is down.
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Time until a key with a time to live of one millisecond has expired at both servers.
 const A_MOMENT: Duration = Duration::from_millis(5);
 
@@ -29,13 +29,13 @@ pub(super) struct Both {
     own: Connection,
     /// Subscribers to the events of keys, if those are compared.
     listeners: Option<[Connection; 2]>,
-    /// For each command, the number of answers, and the number of errors among them.
+    /// For each command, the number of replies, and the number of errors among them.
     pub(super) counts: BTreeMap<&'static str, [u64; 2]>,
     /// The reasons of the intended differences that were found.
     pub(super) meant: BTreeSet<&'static str>,
 }
 
-/// Two answers that should be equal, and the position of their command.
+/// Two replies that should be equal, and the position of their command.
 #[derive(Clone, Debug)]
 pub(super) struct Difference {
     pub(super) at: usize,
@@ -68,7 +68,7 @@ impl Both {
         let mut listeners = [Connection::open(redis)?, Connection::open(own)?];
         for listener in &mut listeners {
             listener.send(&[words("PSUBSCRIBE __key*")])?;
-            listener.answer()?;
+            listener.reply()?;
         }
         self.listeners = Some(listeners);
         Ok(())
@@ -84,7 +84,7 @@ impl Both {
         let mut found = [Vec::new(), Vec::new()];
         for (listener, events) in self.listeners.iter_mut().flatten().zip(&mut found) {
             loop {
-                let event = listener.answer()?;
+                let event = listener.reply()?;
                 if event.windows(end.len()).any(|part| part == end.as_bytes()) {
                     break;
                 }
@@ -94,21 +94,21 @@ impl Both {
             }
         }
         let [redis, own] = &found;
-        let most = redis.len().max(own.len());
+        let max = redis.len().max(own.len());
         let at = |events: &[Vec<u8>], at: usize| events.get(at).cloned().unwrap_or_default();
-        let mut pairs = (0..most).map(|place| [at(redis, place), at(own, place)]);
+        let mut pairs = (0..max).map(|place| [at(redis, place), at(own, place)]);
         Ok(pairs.find(|[redis, own]| redis != own))
     }
 
-    /// Sends commands, all at once. Returns the answers of both.
+    /// Sends commands, all at once. Returns the replies of both.
     pub(super) fn ask(&mut self, commands: &[Vec<Vec<u8>>]) -> io::Result<Vec<[Vec<u8>; 2]>> {
         self.redis.send(commands)?;
         self.own.send(commands)?;
-        let mut answers = Vec::with_capacity(commands.len());
+        let mut replies = Vec::with_capacity(commands.len());
         for _ in commands {
-            answers.push([self.redis.answer()?, self.own.answer()?]);
+            replies.push([self.redis.reply()?, self.own.reply()?]);
         }
-        Ok(answers)
+        Ok(replies)
     }
 
     /// Deletes all keys and runs commands. Returns the first unintended difference.
@@ -116,7 +116,7 @@ impl Both {
         // An earlier series may have ended within a transaction.
         let first = ["DISCARD", "UNWATCH", "SELECT 0", "FLUSHALL"];
         let emptied = self.ask(&first.map(words))?;
-        if emptied[1..].iter().flatten().any(|answer| answer != b"+OK\r\n") {
+        if emptied[1..].iter().flatten().any(|reply| reply != b"+OK\r\n") {
             return Err(io::Error::other("a server does not delete its keys"));
         }
         self.different_events()?;
@@ -133,7 +133,7 @@ impl Both {
                 }
                 let ends = matches!(spec.name, "exec" | "discard");
                 let queued = if ends { take(&mut queued) } else { Vec::new() };
-                for (command, redis, own) in each_answer(command, &queued, &redis, &own) {
+                for (command, redis, own) in each_reply(command, &queued, &redis, &own) {
                     if are_same(command, redis, own) {
                         continue;
                     }
@@ -197,7 +197,7 @@ pub(super) fn words(line: &str) -> Vec<Vec<u8>> {
 pub(super) struct Connection {
     stream: TcpStream,
     received: Vec<u8>,
-    /// The position of the next answer in `received`.
+    /// The position of the next reply in `received`.
     next: usize,
 }
 
@@ -205,14 +205,14 @@ impl Connection {
     pub(super) fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(Self { stream, received: Vec::new(), next: 0 })
     }
 
-    /// Sends one command, and returns its answer.
+    /// Sends one command, and returns its reply.
     pub(super) fn ask(&mut self, line: &str) -> io::Result<Vec<u8>> {
         self.send(&[words(line)])?;
-        self.answer()
+        self.reply()
     }
 
     pub(super) fn send(&mut self, commands: &[Vec<Vec<u8>>]) -> io::Result<()> {
@@ -228,14 +228,14 @@ impl Connection {
         self.stream.write_all(&bytes)
     }
 
-    pub(super) fn answer(&mut self) -> io::Result<Vec<u8>> {
+    pub(super) fn reply(&mut self) -> io::Result<Vec<u8>> {
         loop {
             let rest = &self.received[self.next..];
             let found = decode(rest).map_err(|_| io::Error::other("this is not an answer"))?;
             if let Some((_, length)) = found {
-                let answer = rest[..length].to_vec();
+                let reply = rest[..length].to_vec();
                 self.next += length;
-                return Ok(answer);
+                return Ok(reply);
             }
             self.received.drain(..self.next);
             self.next = 0;

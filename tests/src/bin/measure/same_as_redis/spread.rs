@@ -1,4 +1,4 @@
-//! Commands that choose at random. Their answers cannot be equal, but each element must come about
+//! Commands that choose at random. Their replies cannot be equal, but each element must come about
 //! as often from both servers.
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ const FILL: [&str; 5] = [
     "SUNIONSTORE copy set",
 ];
 
-/// Each series is repeated, and its last answer counts.
+/// Each series is repeated, and its last reply counts.
 const SERIES: [&[&str]; 12] = [
     &["SRANDMEMBER set"],
     &["SRANDMEMBER set 3"],
@@ -48,8 +48,8 @@ pub(super) fn compare(both: &mut Both) -> io::Result<usize> {
         let mut counts = [Counts::new(), Counts::new()];
         for _ in 0..CALLS {
             let last = both.ask(&commands)?.pop().expect("each command has answers");
-            for (answer, counts) in last.iter().zip(&mut counts) {
-                let (value, _) = decode(answer).ok().flatten().expect("it was decoded before");
+            for (reply, counts) in last.iter().zip(&mut counts) {
+                let (value, _) = decode(reply).ok().flatten().expect("it was decoded before");
                 count(value, counts);
             }
         }

@@ -78,7 +78,7 @@ impl Maker<'_> {
         let mut last = 0;
         let mut words = Vec::new();
         commands.push(Command::of(&["DEL", "a", "b"]));
-        let patterns = if self.chance.chance(1, 4) { &CLAIMING[..] } else { &PATTERNS };
+        let patterns = if self.rng.chance(1, 4) { &CLAIMING[..] } else { &PATTERNS };
         for step in 0..SERIES {
             for choices in self.one_of(patterns).split(' ') {
                 let choice = self.one_of(&choices.split('|').collect::<Vec<_>>());
@@ -89,7 +89,7 @@ impl Maker<'_> {
             let named = lookup(&words[0]).expect("it is a command");
             let spec = subcommand(named, &words[1]).unwrap_or(named);
             let may_spoil = patterns == PATTERNS && !matches!(spec.name, "xreadgroup" | "xadd");
-            if may_spoil && self.chance.chance(1, 12) {
+            if may_spoil && self.rng.chance(1, 12) {
                 self.spoil(&mut words);
             }
             let command = Command { spec, words: std::mem::take(&mut words) };
@@ -107,9 +107,9 @@ impl Maker<'_> {
             "V" => self.one_of(&["", "7", "007", "-1", "text", "1234567890123456789"]).to_owned(),
             "N" => self.one_of(&["-1", "0", "1", "2", "3", "5", "20"]).to_owned(),
             "I" => {
-                format!("{}{}", self.chance.up_to(*last + 1), self.one_of(&["", "-0", "-0", "-1"]))
+                format!("{}{}", self.rng.up_to(*last + 1), self.one_of(&["", "-0", "-0", "-1"]))
             }
-            "T" => (1_700_000_000_000 + self.chance.up_to(999) * SERIES + step).to_string(),
+            "T" => (1_700_000_000_000 + self.rng.up_to(999) * SERIES + step).to_string(),
             "NEXT" => {
                 *last += 1;
                 format!("{last}-*")
@@ -119,7 +119,7 @@ impl Maker<'_> {
     }
 }
 
-/// Whether two answers to a command on streams are equal, except for the time between them.
+/// Whether two replies to a command on streams are equal, except for the time between them.
 pub(super) fn are_same(command: &Command, one: &Value<'_>, other: &Value<'_>) -> bool {
     let name = command.spec.name;
     match (one, other) {
@@ -145,7 +145,7 @@ pub(super) fn are_same(command: &Command, one: &Value<'_>, other: &Value<'_>) ->
     }
 }
 
-/// The parts of an answer, without the fields that are not compared.
+/// The parts of a reply, without the fields that are not compared.
 fn compared(mut parts: Vec<Value<'_>>) -> Vec<Value<'_>> {
     let is_left_out = |part: &Value<'_>| matches!(part, Value::Bulk(name) if UNCOMPARED.iter().any(|it| name.starts_with(it.as_bytes())));
     while let Some(at) = parts.iter().position(is_left_out) {

@@ -8,15 +8,15 @@ use driftless_core::command::spec::{Argument, Spec};
 use driftless_core::resp::{Value, decode};
 
 use crate::Failure;
-use crate::same_as_redis::answers::is_random;
 use crate::same_as_redis::commands::Command;
 use crate::same_as_redis::meant::{AVOIDED, left_out};
+use crate::same_as_redis::replies::is_random;
 use crate::same_as_redis::servers::Both;
 
 /// The commands to compare.
 #[derive(Debug, Default)]
 pub(super) struct Known {
-    /// The commands that both servers have, and whose answers can be compared.
+    /// The commands that both servers have, and whose replies can be compared.
     pub(super) specs: Vec<&'static Spec>,
     /// The number of their arguments in Redis, as in [`Spec::arity`].
     arities: BTreeMap<&'static str, i64>,
@@ -35,7 +35,7 @@ impl Known {
         for spec in every().filter(|spec| spec.subcommands().is_empty()) {
             let mut ask = |what: &str| {
                 let words = ["COMMAND", what, spec.name].map(|word| word.as_bytes().to_vec());
-                both.ask(&[words.to_vec()]).map(|answers| answers[0][0].clone())
+                both.ask(&[words.to_vec()]).map(|replies| replies[0][0].clone())
             };
             let Some(arity) = arity_in(&ask("INFO")?) else {
                 known.missing.insert(spec.name);
@@ -103,9 +103,9 @@ impl Known {
     }
 }
 
-/// The number of arguments in the answer of `COMMAND INFO`, unless Redis lacks the command.
-fn arity_in(answer: &[u8]) -> Option<i64> {
-    let (Value::Array(mut rows), _) = decode(answer).ok()?? else { return None };
+/// The number of arguments in the reply of `COMMAND INFO`, unless Redis lacks the command.
+fn arity_in(reply: &[u8]) -> Option<i64> {
+    let (Value::Array(mut rows), _) = decode(reply).ok()?? else { return None };
     let Value::Array(mut row) = rows.next()? else { return None };
     let Value::Integer(arity) = row.nth(1)? else { return None };
     Some(arity)

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::cluster::until;
 
 use crate::same_as_redis::servers::{Connection, words};
@@ -62,7 +62,7 @@ pub(super) fn compare(
     let mut rounds = 0;
     let mut differences = 0;
     for seed in seeds {
-        let round = Round::new(Chance::new(Seed::from_number(seed), 1));
+        let round = Round::new(Rng::new(Seed::from_number(seed), 1));
         let wanted = round.play(&[redis])?;
         let found = round.play(nodes)?;
         rounds += 1;
@@ -81,8 +81,8 @@ pub(super) fn compare(
 }
 
 impl Round {
-    fn new(mut chance: Chance) -> Self {
-        let mut below = |count: usize| chance.up_to(count as u64 - 1) as usize;
+    fn new(mut rng: Rng) -> Self {
+        let mut below = |count: usize| rng.up_to(count as u64 - 1) as usize;
         let waits = KEYS.map(|key| WAITS[below(WAITS.len())].replace('$', key)).to_vec();
         let mut pipeline = Vec::new();
         for _ in 0..8 {
@@ -94,7 +94,7 @@ impl Round {
         Self { waits, pipeline, nodes: (0..=KEYS.len()).map(|_| below(60)).collect() }
     }
 
-    /// The answers to the pipeline, and then those of the waiting connections.
+    /// The replies to the pipeline, and then those of the waiting connections.
     fn play(&self, servers: &[SocketAddr]) -> io::Result<Vec<String>> {
         let server = |connection: usize| servers[self.nodes[connection] % servers.len()];
         let mut sender = Connection::open(server(KEYS.len()))?;
@@ -108,14 +108,14 @@ impl Round {
             await_blocked(server(at), count)?;
         }
         sender.send(&self.pipeline.iter().map(|line| words(line)).collect::<Vec<_>>())?;
-        let answers = self.pipeline.iter().map(|_| sender.answer());
-        let answers = answers.chain(waiting.iter_mut().map(Connection::answer));
+        let replies = self.pipeline.iter().map(|_| sender.reply());
+        let replies = replies.chain(waiting.iter_mut().map(Connection::reply));
         // A connection whose element was taken from it waits in vain.
-        let text = |answer: io::Result<Vec<u8>>| match answer {
-            Ok(answer) => answer.escape_ascii().to_string(),
+        let text = |reply: io::Result<Vec<u8>>| match reply {
+            Ok(reply) => reply.escape_ascii().to_string(),
             Err(error) => format!("(no answer: {error})"),
         };
-        Ok(answers.map(text).collect())
+        Ok(replies.map(text).collect())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 use super::EPISODE;
 use super::commands::{Command, Maker};
@@ -23,8 +23,8 @@ impl Writes {
 
     /// A series without the commands that would remove all other keys, or that need one partition.
     pub(crate) fn series(&self, seed: u64) -> Vec<Vec<Vec<u8>>> {
-        let chance = Chance::new(Seed::from_number(seed), 0);
-        let commands = Maker { chance, known: &self.known }.commands(EPISODE as usize);
+        let rng = Rng::new(Seed::from_number(seed), 0);
+        let commands = Maker { rng, known: &self.known }.commands(EPISODE as usize);
         let is_kept = |command: &Command| match command.spec.name {
             "flushall" | "flushdb" | "swapdb" => false,
             "sort" => !self.has_partitions || !command.words.concat().contains(&b'*'),

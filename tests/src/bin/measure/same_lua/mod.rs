@@ -11,14 +11,14 @@ use std::fs;
 use driftless_tests::cargo::root;
 use redis::{Client, Connection};
 
-use self::judge::{ANSWER, JUDGE, Judge, written};
+use self::judge::{JUDGE, Judge, REPLY, written};
 use self::programs::Grammar;
 use crate::Failure;
 use crate::redis_server::{RedisServer, version_of};
 use crate::table::Table;
 
 /// The number of differences that are printed.
-const MOST_SHOWN: u64 = 20;
+const MAX_SHOWN: u64 = 20;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct SameLua {
@@ -82,11 +82,11 @@ impl Comparison {
                 if let Some(reason) = intended.and(source.lines().next()) {
                     println!("meant: {}", reason.trim_start_matches("-- "));
                 }
-                let answer = self.compare("written", source, intended)?;
-                if !records && answer != program.in_redis {
+                let reply = self.compare("written", source, intended)?;
+                if !records && reply != program.in_redis {
                     println!("another Redis gave the recorded answer to:\n{source}");
                 }
-                recorded.push(format!("{source}\n{ANSWER} {answer}\n"));
+                recorded.push(format!("{source}\n{REPLY} {reply}\n"));
             }
             if records {
                 fs::write(path, recorded.join("\n"))?;
@@ -104,8 +104,8 @@ impl Comparison {
     ) -> Result<String, Failure> {
         let theirs: String =
             redis::cmd("EVAL").arg(JUDGE).arg(0).arg(source).query(&mut self.redis)?;
-        let (ours, ..) = self.judge.answer(source, u64::MAX);
-        let is_shown = self.differences() < MOST_SHOWN;
+        let (ours, ..) = self.judge.reply(source, u64::MAX);
+        let is_shown = self.differences() < MAX_SHOWN;
         let counts = self.counts.entry(family).or_default();
         counts.programs += 1;
         counts.errors += u64::from(!theirs.starts_with("returns"));
@@ -129,6 +129,6 @@ impl Comparison {
 }
 
 /// We have one NaN, and Redis has two. Generated programs cannot avoid that listed difference.
-fn without_signs_of_nan(answer: &str) -> String {
-    answer.replace("-nan", "nan").replace("-NAN", "NAN")
+fn without_signs_of_nan(reply: &str) -> String {
+    reply.replace("-nan", "nan").replace("-NAN", "NAN")
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 
 /// The rules that make whole programs.
 pub(crate) const FAMILIES: [&str; 11] = [
@@ -51,29 +51,27 @@ impl Grammar {
     /// The program of a seed, with its family.
     pub(crate) fn program(&self, seed: u64) -> (&'static str, String) {
         let family = FAMILIES[(seed % FAMILIES.len() as u64) as usize];
-        let mut chance = Chance::new(Seed::from_number(seed), 0);
+        let mut rng = Rng::new(Seed::from_number(seed), 0);
         let mut text = String::new();
-        self.expand(family, 0, &mut chance, &mut text);
-        (family, if family == "syntax" { damaged(&text, &mut chance) } else { text })
+        self.expand(family, 0, &mut rng, &mut text);
+        (family, if family == "syntax" { damaged(&text, &mut rng) } else { text })
     }
 
-    fn expand(&self, rule: &str, depth: usize, chance: &mut Chance, out: &mut String) {
+    fn expand(&self, rule: &str, depth: usize, rng: &mut Rng, out: &mut String) {
         let all = &self.0[rule][..];
         let is_cut = depth >= DEEP && all.iter().any(|text| self.reference(text).is_some());
-        let mut rest = pick(if is_cut { &all[..all.len().min(2)] } else { all }, chance);
+        let mut rest = pick(if is_cut { &all[..all.len().min(2)] } else { all }, rng);
         while let Some((before, reference, after)) = self.reference(rest) {
             out.push_str(before);
             let name = reference.trim_end_matches(['*', ',']);
             let (count, separator) = match &reference[name.len()..] {
-                "*" => {
-                    (chance.up_to(4), if matches!(name, "statement" | "top") { " " } else { "" })
-                }
-                "," => (chance.between(1, 4), ", "),
+                "*" => (rng.up_to(4), if matches!(name, "statement" | "top") { " " } else { "" }),
+                "," => (rng.between(1, 4), ", "),
                 _ => (1, ""),
             };
             for index in 0..count {
                 out.push_str(if index > 0 { separator } else { "" });
-                self.expand(name, depth + 1, chance, out);
+                self.expand(name, depth + 1, rng, out);
             }
             rest = after;
         }
@@ -91,19 +89,19 @@ impl Grammar {
 }
 
 /// A program that only compiles a damaged `text`, because that might never end.
-fn damaged(text: &str, chance: &mut Chance) -> String {
+fn damaged(text: &str, rng: &mut Rng) -> String {
     let mut words: Vec<&str> = text.split(' ').collect();
-    for _ in 0..chance.between(1, 3) {
-        let at = chance.up_to(words.len() as u64 - 1) as usize;
-        if chance.chance(1, 3) {
+    for _ in 0..rng.between(1, 3) {
+        let at = rng.up_to(words.len() as u64 - 1) as usize;
+        if rng.chance(1, 3) {
             words[at] = "\n";
         } else {
-            words.insert(at, pick(&STRAY, chance));
+            words.insert(at, pick(&STRAY, rng));
         }
     }
     format!("return loadstring([====[{} ]====], '=damaged')", words.join(" "))
 }
 
-fn pick(all: &[&'static str], chance: &mut Chance) -> &'static str {
-    all[chance.up_to(all.len() as u64 - 1) as usize]
+fn pick(all: &[&'static str], rng: &mut Rng) -> &'static str {
+    all[rng.up_to(all.len() as u64 - 1) as usize]
 }

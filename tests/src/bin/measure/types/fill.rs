@@ -1,6 +1,6 @@
 //! Writes collections.
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::info::connect;
 use redis::{Commands as _, Connection, Pipeline, cmd, pipe};
 
@@ -9,7 +9,7 @@ use crate::costs::Server;
 
 /// Elements in a command.
 const ELEMENTS: u64 = 100;
-/// Commands that are sent before their answers are read.
+/// Commands that are sent before their replies are read.
 const COMMANDS: usize = 20;
 /// The largest score.
 const SCORES: u64 = 1_000_000;
@@ -48,7 +48,7 @@ impl Filler {
         Ok(())
     }
 
-    /// Waits for all answers.
+    /// Waits for all replies.
     pub(crate) fn flush(&mut self) -> Result<(), Failure> {
         if self.waiting > 0 {
             self.commands.query::<()>(&mut self.connection)?;
@@ -96,10 +96,10 @@ impl Filler {
 
     /// A sorted set with members of 18 bytes and random scores, `changes` of which are changed.
     pub(super) fn sorted(&mut self, key: &str, count: u64, changes: u64) -> Result<(), Failure> {
-        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let mut rng = Rng::new(Seed::from_number(1), 0);
         self.add("ZADD", key, count + changes, |at, command| {
-            let member = if at < count { at } else { chance.up_to(count - 1) };
-            command.arg(chance.up_to(SCORES)).arg(format!("member{member:012}"));
+            let member = if at < count { at } else { rng.up_to(count - 1) };
+            command.arg(rng.up_to(SCORES)).arg(format!("member{member:012}"));
         })
     }
 }

@@ -27,57 +27,57 @@ const FIRST_SCORE: u64 = 1_767_225_600;
 
 /// A kind of collection.
 struct Load {
-    /// One piece of it.
-    piece: &'static str,
-    /// Number of copies that are measured, each with [`COUNT`] pieces. They outweigh buffers, which
+    /// One chunk of it.
+    chunk: &'static str,
+    /// Number of copies that are measured, each with [`COUNT`] chunks. They outweigh buffers, which
     /// vary by up to 10 MB.
     copies: u64,
     /// Writes a copy.
     fill: fn(&mut Filler, u64) -> Result<(), Failure>,
-    /// Limit of the bytes for a piece.
-    most_bytes: f64,
+    /// Limit of the bytes for a chunk.
+    max_bytes: f64,
     /// Goal for the ratio to Redis 7.0. Other versions need other amounts.
-    most_ratio: f64,
+    max_ratio: f64,
 }
 
 const LOADS: [Load; 10] = [
     Load {
-        piece: "hash: a field of 18 + 16 bytes",
+        chunk: "hash: a field of 18 + 16 bytes",
         copies: 50,
         fill: |filler, copy| filler.hash(&format!("hash{copy}"), COUNT),
-        most_bytes: 52.0,
-        most_ratio: 0.55,
+        max_bytes: 52.0,
+        max_ratio: 0.55,
     },
     Load {
-        piece: "set: a member of 18 bytes",
+        chunk: "set: a member of 18 bytes",
         copies: 80,
         fill: |filler, copy| filler.set(&format!("set{copy}"), COUNT),
-        most_bytes: 33.0,
-        most_ratio: 0.5,
+        max_bytes: 33.0,
+        max_ratio: 0.5,
     },
     Load {
-        piece: "sorted set: a member of 18 bytes",
+        chunk: "sorted set: a member of 18 bytes",
         copies: 20,
         fill: |filler, copy| filler.sorted(&format!("zset{copy}"), COUNT, 1_000_000),
-        most_bytes: 82.0,
-        most_ratio: 0.7,
+        max_bytes: 82.0,
+        max_ratio: 0.7,
     },
     Load {
-        piece: "list: an element of 16 bytes",
+        chunk: "list: an element of 16 bytes",
         copies: 120,
         fill: |filler, copy| filler.list(&format!("list{copy}"), COUNT),
-        most_bytes: 21.0,
-        most_ratio: 1.2,
+        max_bytes: 21.0,
+        max_ratio: 1.2,
     },
     Load {
-        piece: "stream: an entry of three fields",
+        chunk: "stream: an entry of three fields",
         copies: 40,
         fill: |filler, copy| filler.stream(&format!("stream{copy}"), COUNT),
-        most_bytes: 44.0,
-        most_ratio: 1.1,
+        max_bytes: 44.0,
+        max_ratio: 1.1,
     },
     Load {
-        piece: "a key with ten fields of 7 + 8 bytes",
+        chunk: "a key with ten fields of 7 + 8 bytes",
         copies: 15,
         fill: |filler, copy| {
             (copy * COUNT..(copy + 1) * COUNT).try_for_each(|key| {
@@ -86,46 +86,46 @@ const LOADS: [Load; 10] = [
                 })
             })
         },
-        most_bytes: 235.0,
-        most_ratio: 0.95,
+        max_bytes: 235.0,
+        max_ratio: 0.95,
     },
     Load {
-        piece: "sorted set of 100: an id of 9 digits",
+        chunk: "sorted set of 100: an id of 9 digits",
         copies: 80,
         fill: |filler, copy| {
             medium(filler, "ZADD", copy, 100, |at| (FIRST_SCORE + at, FIRST_ID + at))
         },
-        most_bytes: 24.0,
-        most_ratio: 1.2,
+        max_bytes: 24.0,
+        max_ratio: 1.2,
     },
     Load {
-        piece: "set of 500: an id of 9 digits",
+        chunk: "set of 500: an id of 9 digits",
         copies: 160,
         fill: |filler, copy| medium(filler, "SADD", copy, 500, |at| FIRST_ID + at),
-        most_bytes: 8.0,
-        most_ratio: 1.2,
+        max_bytes: 8.0,
+        max_ratio: 1.2,
     },
     Load {
-        piece: "list of 200: an id of 9 digits",
+        chunk: "list of 200: an id of 9 digits",
         copies: 160,
         fill: |filler, copy| medium(filler, "RPUSH", copy, 200, |at| FIRST_ID + at),
-        most_bytes: 14.0,
-        most_ratio: 1.2,
+        max_bytes: 14.0,
+        max_ratio: 1.2,
     },
     Load {
-        piece: "hash of 200: a field of 8 + 8 bytes",
+        chunk: "hash of 200: a field of 8 + 8 bytes",
         copies: 80,
         fill: |filler, copy| {
             medium(filler, "HSET", copy, 200, |at| (format!("field{at:03}"), "value123"))
         },
-        most_bytes: 23.0,
-        most_ratio: 1.2,
+        max_bytes: 23.0,
+        max_ratio: 1.2,
     },
 ];
 
 /// Prints a table of the rows that contain `text`. Returns the results above their limits.
 pub(super) fn run(text: &str) -> Result<Vec<String>, Failure> {
-    let loads: Vec<_> = LOADS.into_iter().filter(|load| load.piece.contains(text)).collect();
+    let loads: Vec<_> = LOADS.into_iter().filter(|load| load.chunk.contains(text)).collect();
     if loads.is_empty() {
         return Err(format!("no row contains `{text}`").into());
     }
@@ -135,7 +135,7 @@ pub(super) fn run(text: &str) -> Result<Vec<String>, Failure> {
     let table = Table::new(&headings, 2 * loads.len() as u64);
     let mut over = Vec::new();
     for load in loads {
-        table.doing(load.piece);
+        table.doing(load.chunk);
         let both = Both::start()?;
         let mut bytes = [0.0; 2];
         for (server, bytes) in both.servers().into_iter().zip(&mut bytes) {
@@ -144,15 +144,15 @@ pub(super) fn run(text: &str) -> Result<Vec<String>, Failure> {
         }
         let [redis, own] = bytes;
         table.row(&[
-            format!("{:<36}", load.piece),
+            format!("{:<36}", load.chunk),
             format!("{redis:.1}"),
             format!("{own:.1}"),
-            format!("{:.0}", load.most_bytes),
+            format!("{:.0}", load.max_bytes),
             format!("{:.2}", own / redis),
-            goal(format!("{:.2}", load.most_ratio), own / redis <= load.most_ratio),
+            goal(format!("{:.2}", load.max_ratio), own / redis <= load.max_ratio),
         ]);
-        if own > load.most_bytes {
-            over.push(format!("memory of a {}", load.piece));
+        if own > load.max_bytes {
+            over.push(format!("memory of a {}", load.chunk));
         }
     }
     Ok(over)

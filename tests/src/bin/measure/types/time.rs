@@ -62,7 +62,7 @@ pub(super) fn run(arguments: &Types) -> Result<(), Failure> {
             table.step();
         }
     }
-    for ((command, most), costs) in LOADS.iter().zip(&costs) {
+    for ((command, max), costs) in LOADS.iter().zip(&costs) {
         let name = command.split(' ').next().unwrap_or_default();
         let [redis, own] = costs.median();
         let ratio = own / redis;
@@ -71,7 +71,7 @@ pub(super) fn run(arguments: &Types) -> Result<(), Failure> {
             format!("{redis:.2}"),
             format!("{own:.2}"),
             format!("{ratio:.2}"),
-            goal(format!("{most:.2}"), ratio <= *most),
+            goal(format!("{max:.2}"), ratio <= *max),
         ]);
     }
     Ok(())

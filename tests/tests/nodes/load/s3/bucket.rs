@@ -8,7 +8,8 @@ use std::io::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use driftless::{calendar, clock};
+use driftless::calendar;
+use driftless::system::clock;
 use driftless_tests::cluster::until;
 use md5::{Digest as _, Md5};
 use xxhash_rust::xxh3::xxh3_64;
@@ -30,9 +31,9 @@ pub(super) struct State {
     pub(super) objects: BTreeMap<String, Vec<u8>>,
     /// The parts of unfinished uploads. The key of an object is also the id of its upload.
     pub(super) uploads: BTreeMap<String, BTreeMap<u16, Vec<u8>>>,
-    /// The connection ends without an answer for this many further parts.
+    /// The connection ends without a reply for this many further parts.
     pub(super) lost_parts: u32,
-    /// Whether parts wait for their answers.
+    /// Whether parts wait for their replies.
     pub(super) holds_parts: bool,
     /// Whether the completion of an upload fails, behind the status 200.
     pub(super) fails_late: bool,
@@ -40,7 +41,7 @@ pub(super) struct State {
     pub(super) cut_after: Option<usize>,
     /// What each object holds once it has been read.
     pub(super) replacement: Option<Vec<u8>>,
-    /// Replaces the answers to the requests with these numbers, counted from 1.
+    /// Replaces the replies to the requests with these numbers, counted from 1.
     pub(super) faults: BTreeMap<u32, Vec<u8>>,
     pub(super) requests: u32,
     /// The session tokens of all requests.
@@ -52,7 +53,7 @@ impl Bucket {
         let bucket = Self { endpoint: String::new(), state: Arc::default() };
         let served = bucket.clone();
         let endpoint =
-            serve(move |mut stream| stream.write_all(&served.answer(Request::read(&stream)?)));
+            serve(move |mut stream| stream.write_all(&served.reply(Request::read(&stream)?)));
         Self { endpoint, ..bucket }
     }
 
@@ -60,15 +61,15 @@ impl Bucket {
         self.state.lock().unwrap()
     }
 
-    pub(super) fn answer(&self, request: Request) -> Vec<u8> {
+    pub(super) fn reply(&self, request: Request) -> Vec<u8> {
         let is_held = || request.method == "PUT" && self.state().holds_parts;
         until("parts are taken", || (!is_held()).then_some(()));
-        self.state().answer(request)
+        self.state().reply(request)
     }
 }
 
 impl State {
-    fn answer(&mut self, Request { method, path, fields, body }: Request) -> Vec<u8> {
+    fn reply(&mut self, Request { method, path, fields, body }: Request) -> Vec<u8> {
         self.requests += 1;
         self.tokens.extend(fields.get("x-amz-security-token").cloned());
         if let Some(fault) = self.faults.remove(&self.requests) {
@@ -124,11 +125,11 @@ impl State {
              content-range: bytes {from}-{}/{whole}\r\n\r\n",
             whole - 1
         );
-        let answer = [head.as_bytes(), sent].concat();
+        let reply = [head.as_bytes(), sent].concat();
         if let Some(replacement) = &self.replacement {
             object.clone_from(replacement);
         }
-        answer
+        reply
     }
 
     /// Each page has one object.

@@ -20,14 +20,14 @@ fn start(bucket: Bucket, server: String, tls: Arc<ServerConfig>) -> String {
         }
         if let Some(path) = request.path.strip_prefix(&format!("http://{server}")) {
             request.path = path.into();
-            return stream.write_all(&bucket.answer(request));
+            return stream.write_all(&bucket.reply(request));
         }
         assert_eq!((&*request.method, &request.path), ("CONNECT", &server));
         stream.write_all(b"HTTP/1.1 200 -\r\n\r\n")?;
         let mut tunnel = StreamOwned::new(ServerConnection::new(Arc::clone(&tls)).unwrap(), stream);
         let request = Request::read(&mut tunnel)?;
         assert!(!request.fields.contains_key("proxy-authorization"));
-        tunnel.write_all(&bucket.answer(request))
+        tunnel.write_all(&bucket.reply(request))
     })
 }
 

@@ -130,9 +130,9 @@ impl Wait {
     }
 
     /// Whether a leader has been missing for too long after its timeout.
-    pub(super) fn has_lost_patience(&self, context: &Context<'_>) -> bool {
-        let patience = context.config.timing.patience;
-        self.until.is_some_and(|until| until.plus(patience) <= context.now.mono)
+    pub(super) fn has_timed_out(&self, context: &Context<'_>) -> bool {
+        let timeout = context.config.timing.request_timeout;
+        self.until.is_some_and(|until| until.plus(timeout) <= context.now.mono)
     }
 
     /// Whether its element goes into another list, or stays in a stream. Then it is safe, whatever
@@ -146,7 +146,7 @@ impl Wait {
 /// The progress of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// The client has earlier commands without an answer.
+    /// The client has earlier commands without a reply.
     Behind,
     /// The leader is asked when its timer is due.
     Unasked,

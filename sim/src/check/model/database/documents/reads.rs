@@ -3,7 +3,7 @@
 use serde_json::Value as Json;
 
 use super::super::args::{ARITY, Args, Parsed, require};
-use super::super::{Answer, Bytes, Commands, Keys, Outcome};
+use super::super::{Bytes, Commands, Expected, Keys, Outcome};
 use super::path::Path;
 use super::text::{Layout, compact, levels};
 use super::{ERR, WRONG_VALUE, last_path, path, value};
@@ -14,39 +14,39 @@ const RESP_LEVELS: usize = 24;
 pub(in super::super) const COMMANDS: Commands = &[
     ("json.arrindex", index_of),
     ("json.arrlen", |args, keys| {
-        let count = |it: &Json| Some(Answer::count(it.as_array()?.len()));
+        let count = |it: &Json| Some(Expected::count(it.as_array()?.len()));
         describe(args, keys, count, Legacy { unmatched: Err(ERR), mismatch: ERR })
     }),
     ("json.debug|memory", |mut args, keys| {
         let name = args.word()?;
         let path = last_path(args)?;
-        let size = |it: &Json| Some(Answer::count(compact(it).len()));
+        let size = |it: &Json| Some(Expected::count(compact(it).len()));
         match keys.document(name)? {
             Some(root) => Legacy { unmatched: Err(ERR), mismatch: ERR }.reply(&path, &root, size),
-            None => Ok(if path.is_legacy { Answer::count(0) } else { Answer::array([]) }),
+            None => Ok(if path.is_legacy { Expected::count(0) } else { Expected::array([]) }),
         }
     }),
     ("json.get", get),
     ("json.mget", get_many),
     ("json.objkeys", |args, keys| {
-        let names = |it: &Json| Some(Answer::strings(it.as_object()?.keys()));
-        describe(args, keys, names, Legacy { unmatched: Ok(Answer::Null), mismatch: ERR })
+        let names = |it: &Json| Some(Expected::strings(it.as_object()?.keys()));
+        describe(args, keys, names, Legacy { unmatched: Ok(Expected::Null), mismatch: ERR })
     }),
     ("json.objlen", |args, keys| {
-        let count = |it: &Json| Some(Answer::count(it.as_object()?.len()));
-        describe(args, keys, count, Legacy { unmatched: Ok(Answer::Null), mismatch: WRONG_VALUE })
+        let count = |it: &Json| Some(Expected::count(it.as_object()?.len()));
+        describe(args, keys, count, Legacy { unmatched: Ok(Expected::Null), mismatch: WRONG_VALUE })
     }),
     ("json.resp", |mut args, keys| {
         let name = args.word()?;
         let path = last_path(args)?;
-        let Some(root) = keys.document(name)? else { return Ok(Answer::Null) };
+        let Some(root) = keys.document(name)? else { return Ok(Expected::Null) };
         let mut shown = path.select(&root);
         shown.truncate(if path.is_legacy { 1 } else { usize::MAX });
         require(shown.iter().all(|(_, value)| levels(value) <= RESP_LEVELS), ERR)?;
         Legacy { unmatched: Err(ERR), mismatch: ERR }.reply(&path, &root, |it| Some(resp(it)))
     }),
     ("json.strlen", |args, keys| {
-        let count = |it: &Json| Some(Answer::count(it.as_str()?.len()));
+        let count = |it: &Json| Some(Expected::count(it.as_str()?.len()));
         describe(args, keys, count, Legacy { unmatched: Err(ERR), mismatch: WRONG_VALUE })
     }),
     ("json.type", type_of),
@@ -60,12 +60,12 @@ struct Legacy {
 
 impl Legacy {
     /// Tells of each match, or of the first one. `tell` has nothing for a value of another type.
-    fn reply(self, path: &Path, root: &Json, tell: impl Fn(&Json) -> Option<Answer>) -> Outcome {
-        let mut answers = path.select(root).into_iter().map(|(_, value)| tell(value));
+    fn reply(self, path: &Path, root: &Json, tell: impl Fn(&Json) -> Option<Expected>) -> Outcome {
+        let mut replies = path.select(root).into_iter().map(|(_, value)| tell(value));
         if path.is_legacy {
-            answers.next().map_or(self.unmatched, |first| first.ok_or(self.mismatch))
+            replies.next().map_or(self.unmatched, |first| first.ok_or(self.mismatch))
         } else {
-            Ok(Answer::array(answers.map(|it| it.unwrap_or(Answer::Null))))
+            Ok(Expected::array(replies.map(|it| it.unwrap_or(Expected::Null))))
         }
     }
 }
@@ -73,14 +73,14 @@ impl Legacy {
 fn describe(
     mut args: Args<'_>,
     keys: &Keys<'_>,
-    tell: fn(&Json) -> Option<Answer>,
+    tell: fn(&Json) -> Option<Expected>,
     legacy: Legacy,
 ) -> Outcome {
     let name = args.word()?;
     let path = last_path(args)?;
     match keys.document(name)? {
         Some(root) => legacy.reply(&path, &root, tell),
-        None if path.is_legacy => Ok(Answer::Null),
+        None if path.is_legacy => Ok(Expected::Null),
         None => Err(ERR),
     }
 }
@@ -89,7 +89,7 @@ fn type_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let path = last_path(args)?;
     let tell = |value: &Json| {
-        Some(Answer::bulk(match value {
+        Some(Expected::bulk(match value {
             Json::Null => "null",
             Json::Bool(_) => "boolean",
             Json::Number(number) if number.is_f64() => "number",
@@ -99,10 +99,10 @@ fn type_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             Json::Object(_) => "object",
         }))
     };
-    let legacy = Legacy { unmatched: Ok(Answer::Null), mismatch: ERR };
+    let legacy = Legacy { unmatched: Ok(Expected::Null), mismatch: ERR };
     let root = keys.document(name)?;
-    let answer = root.map_or(Ok(Answer::Null), |root| legacy.reply(&path, &root, tell))?;
-    Ok(Answer::by_protocol(answer.clone(), Answer::array([answer])))
+    let reply = root.map_or(Ok(Expected::Null), |root| legacy.reply(&path, &root, tell))?;
+    Ok(Expected::by_protocol(reply.clone(), Expected::array([reply])))
 }
 
 fn index_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -120,24 +120,25 @@ fn index_of(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         // The lengths tell -0.0 from 0.0.
         let is_wanted = |it: &Json| *it == wanted && compact(it).len() == compact(&wanted).len();
         let found = (0..).zip(elements).find(|(at, it)| range.contains(at) && is_wanted(it));
-        Some(Answer::Integer(found.map_or(-1, |(at, _)| at)))
+        Some(Expected::Integer(found.map_or(-1, |(at, _)| at)))
     };
     let root = keys.document(name)?.ok_or(ERR)?;
     Legacy { unmatched: Err(ERR), mismatch: WRONG_VALUE }.reply(&path, &root, search)
 }
 
-pub(super) fn resp(value: &Json) -> Answer {
-    let behind = |mark, all: Vec<_>| Answer::array([vec![Answer::Status(mark)], all].concat());
+pub(super) fn resp(value: &Json) -> Expected {
+    let behind = |mark, all: Vec<_>| Expected::array([vec![Expected::Status(mark)], all].concat());
     match value {
-        Json::Null => Answer::Null,
-        Json::Bool(truth) => Answer::Status(if *truth { "true" } else { "false" }),
-        Json::Number(number) if let Some(integer) = number.as_i64() => Answer::Integer(integer),
-        Json::Number(number) => Answer::Double(number.as_f64().expect("each number has a float")),
-        Json::String(string) => Answer::bulk(string),
+        Json::Null => Expected::Null,
+        Json::Bool(truth) => Expected::Status(if *truth { "true" } else { "false" }),
+        Json::Number(number) if let Some(integer) = number.as_i64() => Expected::Integer(integer),
+        Json::Number(number) => Expected::Double(number.as_f64().expect("each number has a float")),
+        Json::String(string) => Expected::bulk(string),
         Json::Array(all) => behind("[", all.iter().map(resp).collect()),
-        Json::Object(all) => {
-            behind("{", all.iter().flat_map(|(name, it)| [Answer::bulk(name), resp(it)]).collect())
-        }
+        Json::Object(all) => behind(
+            "{",
+            all.iter().flat_map(|(name, it)| [Expected::bulk(name), resp(it)]).collect(),
+        ),
     }
 }
 
@@ -163,7 +164,7 @@ fn get(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             paths.push((string(word), path(&mut args)?));
         }
     }
-    let Some(root) = keys.document(name)? else { return Ok(Answer::Null) };
+    let Some(root) = keys.document(name)? else { return Ok(Expected::Null) };
     let is_legacy = paths.iter().all(|(_, path)| path.is_legacy);
     let shown = match &paths[..] {
         [] => root,
@@ -173,7 +174,7 @@ fn get(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
             paths.into_iter().map(member).collect::<Parsed<_>>()?
         }
     };
-    Ok(Answer::bulk(layout.print(&shown, 0)))
+    Ok(Expected::bulk(layout.print(&shown, 0)))
 }
 
 fn get_many(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -183,5 +184,5 @@ fn get_many(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         let root = keys.document(name).ok()??;
         found(&path, &root, path.is_legacy).ok().map(|it| compact(&it))
     };
-    Ok(Answer::array(names.iter().map(text).map(Answer::maybe)))
+    Ok(Expected::array(names.iter().map(text).map(Expected::maybe)))
 }

@@ -65,9 +65,9 @@ impl Reader<'_> {
         self.list(",", item).filter(|_| self.take(end))
     }
 
-    /// A value within the next `most` bytes.
-    pub(super) fn scalar(&mut self, most: usize) -> Option<Json> {
-        let mut values = Deserializer::from_str(&self.0[..most]).into_iter::<Json>();
+    /// A value within the next `max` bytes.
+    pub(super) fn scalar(&mut self, max: usize) -> Option<Json> {
+        let mut values = Deserializer::from_str(&self.0[..max]).into_iter::<Json>();
         let value = values.next()?.ok()?;
         let (text, rest) = self.0.split_at(values.byte_offset());
         self.0 = rest;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value as Json};
 
 use super::super::args::{ARITY, Args, Parsed, positions, require};
-use super::super::{Answer, Commands, Keys, Outcome};
+use super::super::{Commands, Expected, Keys, Outcome};
 use super::path::{Path, Spot, Step, at, select};
 use super::reads::resp;
 use super::text::{LEVELS, compact, levels};
@@ -63,11 +63,11 @@ fn change<T>(
 }
 
 /// With a legacy path, it tells of the last match of the right type.
-fn reply(path: &Path, results: Results<Answer>) -> Outcome {
+fn reply(path: &Path, results: Results<Expected>) -> Outcome {
     if path.is_legacy {
         results.into_iter().flatten().last().ok_or(ERR)
     } else {
-        Ok(Answer::array(results.into_iter().map(|it| it.unwrap_or(Answer::Null))))
+        Ok(Expected::array(results.into_iter().map(|it| it.unwrap_or(Expected::Null))))
     }
 }
 
@@ -89,7 +89,7 @@ fn insert(mut args: Args<'_>, keys: &mut Keys<'_>, has_index: bool) -> Outcome {
         let at = index.map_or(len, |at| if at < 0 { at + len } else { at });
         require((0..=len).contains(&at), ERR)?;
         elements.splice(at as usize..at as usize, new.clone());
-        Ok(Answer::count(elements.len()))
+        Ok(Expected::count(elements.len()))
     })
 }
 
@@ -101,7 +101,7 @@ fn pop(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     change_arrays((name, &path), keys, |elements| {
         let len = elements.len() as i64;
         let at = if index < 0 { (index + len).max(0) } else { index.min(len - 1) };
-        Ok(Answer::maybe((len > 0).then(|| compact(&elements.remove(at as usize)))))
+        Ok(Expected::maybe((len > 0).then(|| compact(&elements.remove(at as usize)))))
     })
 }
 
@@ -113,7 +113,7 @@ fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     change_arrays((name, &path), keys, |elements| {
         let stop = stop.max(-(elements.len() as i64));
         *elements = elements[positions(start, stop, elements.len())].to_vec();
-        Ok(Answer::count(elements.len()))
+        Ok(Expected::count(elements.len()))
     })
 }
 
@@ -124,7 +124,7 @@ fn append(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let results = change((name, &path), keys, |value| {
         let Json::String(string) = value else { return None };
         string.push_str(&end);
-        Some(Ok(Answer::count(string.len())))
+        Some(Ok(Expected::count(string.len())))
     });
     reply(&path, results?)
 }
@@ -135,7 +135,11 @@ fn toggle(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let results = change((name, &path), keys, |value| {
         let truth = !value.as_bool()?;
         *value = truth.into();
-        Some(Ok(if path.is_legacy { Answer::bulk(truth.to_string()) } else { Answer::flag(truth) }))
+        Some(Ok(if path.is_legacy {
+            Expected::bulk(truth.to_string())
+        } else {
+            Expected::flag(truth)
+        }))
     });
     reply(&path, results?)
 }
@@ -163,8 +167,8 @@ fn calculate(
     } else {
         Some(compact(&all.clone().into()))
     };
-    let numbers = Answer::array(all.iter().map(resp));
-    Ok(Answer::by_protocol(text.map_or(Answer::Error(ERR), Answer::bulk), numbers))
+    let numbers = Expected::array(all.iter().map(resp));
+    Ok(Expected::by_protocol(text.map_or(Expected::Error(ERR), Expected::bulk), numbers))
 }
 
 fn clear(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -184,22 +188,22 @@ fn clear(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     if count > 0 {
         keys.put_document(name, &root)?;
     }
-    Ok(Answer::count(count))
+    Ok(Expected::count(count))
 }
 
 fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let name = args.word()?;
     let path = last_path(args)?;
-    let Some(mut root) = keys.document(name)? else { return Ok(Answer::count(0)) };
+    let Some(mut root) = keys.document(name)? else { return Ok(Expected::count(0)) };
     if path.steps.is_empty() {
-        return Ok(Answer::flag(keys.remove(name)));
+        return Ok(Expected::flag(keys.remove(name)));
     }
     let spots = spots(&path, &root);
     outermost(&spots).for_each(|spot| remove(&mut root, spot));
     if !spots.is_empty() {
         keys.put_document(name, &root)?;
     }
-    Ok(Answer::count(outermost(&spots).count()))
+    Ok(Expected::count(outermost(&spots).count()))
 }
 
 fn remove(root: &mut Json, spot: &Spot) {
@@ -219,7 +223,7 @@ fn set(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     args.end()?;
     let exists = keys.document(name)?.map(|root| !path.select(&root).is_empty());
     if must_exist.is_some_and(|must| must != exists.unwrap_or(false)) {
-        return Ok(Answer::Null);
+        return Ok(Expected::Null);
     }
     put((name, &path), &new, keys, Json::clone_from)
 }
@@ -234,13 +238,13 @@ fn set_many(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let mut errors = BTreeSet::new();
     for (name, path, new) in triples {
         let outcome = put((name, &path), &new, keys, Json::clone_from);
-        errors.extend(outcome.and_then(|answer| require(answer == Answer::OK, ERR)).err());
+        errors.extend(outcome.and_then(|reply| require(reply == Expected::OK, ERR)).err());
     }
-    let Some(error) = errors.first() else { return Ok(Answer::OK) };
+    let Some(error) = errors.first() else { return Ok(Expected::OK) };
     *keys.database = before;
     require(errors.len() > 1, error)?;
     // The reference does not say which of several errors counts.
-    Ok(Answer::OneOf(errors.into_iter().map(Answer::Error).collect()))
+    Ok(Expected::OneOf(errors.into_iter().map(Expected::Error).collect()))
 }
 
 fn merge(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
@@ -274,7 +278,7 @@ fn put(
 ) -> Outcome {
     let Some(mut root) = keys.document(name)? else {
         require(path.steps.is_empty(), ERR)?;
-        return keys.put_document(name, new).map(|()| Answer::OK);
+        return keys.put_document(name, new).map(|()| Expected::OK);
     };
     let spots = BTreeSet::from_iter(spots(path, &root));
     for spot in spots.iter().rev() {
@@ -285,8 +289,8 @@ fn put(
         require(path.steps.iter().all(Step::is_single), ERR)?;
         let [parent @ .., Step::Names(names)] = &path.steps[..] else { return Err(ERR) };
         let parent = select(parent, &root, &root).pop().filter(|(_, it)| it.is_object());
-        let Some((spot, _)) = parent else { return Ok(Answer::Null) };
+        let Some((spot, _)) = parent else { return Ok(Expected::Null) };
         at(&mut root, &spot)[&names[0]] = new.clone();
     }
-    keys.put_document(name, &root).map(|()| Answer::OK)
+    keys.put_document(name, &root).map(|()| Expected::OK)
 }

@@ -3,7 +3,7 @@
 use std::process;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use driftless_tests::process::processor_time;
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
@@ -41,7 +41,7 @@ pub(super) async fn measure(
     sleep_until(end.into()).await;
     let after = cpu_times();
 
-    let written = timeout(PATIENCE, writers.join_all()).await.map_err(|_| "a write hangs")?;
+    let written = timeout(TIMEOUT, writers.join_all()).await.map_err(|_| "a write hangs")?;
     let mut latencies = written.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
     latencies.sort_unstable();
     let p99 = latencies.get(latencies.len() * 99 / 100).ok_or("no write was acknowledged")?;

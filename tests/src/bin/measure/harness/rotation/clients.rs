@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use driftless::tls::{Check, Pem, to_checked_server};
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use driftless_tests::http::Kept;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::json;
@@ -101,16 +101,16 @@ impl Client {
     }
 
     fn connect(&self, tls: &Arc<ClientConfig>, password: &str) -> io::Result<Connection> {
-        let doors = &self.server.doors;
+        let listeners = &self.server.listeners;
         let user = self.user;
         Ok(match self.protocol {
             Protocol::Redis => {
-                let mut stream = BufReader::new(open(doors.redis, tls)?);
+                let mut stream = BufReader::new(open(listeners.redis, tls)?);
                 call(&mut stream, &format!("AUTH {user} {password}"))?;
                 Connection::Redis(stream)
             }
             Protocol::Http => Connection::Http {
-                kept: Kept::over(open(doors.http, tls)?, doors.http),
+                kept: Kept::over(open(listeners.http, tls)?, listeners.http),
                 login: format!("Bearer {user}:{password}"),
             },
         })
@@ -153,7 +153,7 @@ impl Connection {
 
 fn open(address: SocketAddr, tls: &Arc<ClientConfig>) -> io::Result<Stream> {
     let socket = TcpStream::connect(address)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
     socket.set_nodelay(true)?;
     let session = ClientConnection::new(tls.clone(), address.ip().into());
     Ok(StreamOwned::new(session.map_err(io::Error::other)?, socket))

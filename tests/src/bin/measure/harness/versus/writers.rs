@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{PATIENCE, until};
+use driftless_tests::cluster::{TIMEOUT, until};
 use redis::{Connection, RedisResult, Value, cmd, pipe};
 
 use super::MACHINES;
@@ -21,7 +21,7 @@ const WRITERS_PER_MACHINE: usize = 2;
 /// The pause after an acknowledged write.
 const PAUSE: Duration = Duration::from_millis(5);
 /// The time limit of each request. It is short, so that it adds little to an outage.
-const TIMEOUT: Duration = Duration::from_millis(250);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The ports of one machine.
 #[derive(Clone, Copy)]
@@ -95,7 +95,7 @@ impl Writers {
     /// The number of acknowledged keys that the server of a machine lacks.
     pub(super) fn missing_at(&self, machine: usize) -> RedisResult<usize> {
         let judge = &self.all[0];
-        let mut server = judge.connect(judge.ports[machine].server, PATIENCE)?;
+        let mut server = judge.connect(judge.ports[machine].server, TIMEOUT)?;
         let mut missing = 0;
         for writer in &self.all {
             let keys: Vec<_> = lock(&writer.written).iter().map(|(key, _)| key.clone()).collect();
@@ -154,14 +154,14 @@ impl Writer {
     fn find_primary(&self) -> Option<Connection> {
         let mut sentinels = (0..MACHINES).map(|step| (self.machine + step) % MACHINES);
         let named = sentinels.find_map(|machine| self.ask_sentinel(machine))?;
-        let mut server = self.connect(self.ports[named].server, TIMEOUT).ok()?;
+        let mut server = self.connect(self.ports[named].server, CONNECT_TIMEOUT).ok()?;
         let role: Vec<Value> = cmd("ROLE").query(&mut server).ok()?;
         (*role.first()? == Value::BulkString(b"master".into())).then_some(server)
     }
 
     /// The machine that the Sentinel of a machine takes for the primary.
     fn ask_sentinel(&self, machine: usize) -> Option<usize> {
-        let mut sentinel = self.connect(self.ports[machine].sentinel, TIMEOUT).ok()?;
+        let mut sentinel = self.connect(self.ports[machine].sentinel, CONNECT_TIMEOUT).ok()?;
         let question = ("GET-MASTER-ADDR-BY-NAME", MASTER_NAME);
         let (_, port): (String, u16) = cmd("SENTINEL").arg(question).query(&mut sentinel).ok()?;
         self.ports.iter().position(|it| it.server == port)

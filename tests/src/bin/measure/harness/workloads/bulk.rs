@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use driftless_core::rng::{Chance, Seed};
-use driftless_tests::cluster::PATIENCE;
+use driftless_core::rng::{Rng, Seed};
+use driftless_tests::cluster::TIMEOUT;
 use driftless_tests::info::connect;
 use redis::{Pipeline, RedisResult, pipe};
 
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::RETRY;
 use crate::harness::lock;
 use crate::table::pause;
@@ -34,8 +34,8 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn new(count: usize, value_bytes: usize) -> Self {
-        let mut chance = Chance::new(Seed::from_number(1), 0);
-        let noise = (0..1 << 19).flat_map(|_| chance.bits().to_le_bytes()).collect();
+        let mut rng = Rng::new(Seed::from_number(1), 0);
+        let noise = (0..1 << 19).flat_map(|_| rng.bits().to_le_bytes()).collect();
         Self { count, value_bytes, noise }
     }
 
@@ -44,12 +44,12 @@ impl Keys {
         const CONNECTIONS: usize = 4;
         let send = |first: usize| {
             let mut connection = connect(url)?;
-            connection.set_read_timeout(Some(PATIENCE))?;
+            connection.set_read_timeout(Some(TIMEOUT))?;
             self.batches(self.per_pipeline()).skip(first).step_by(CONNECTIONS).try_for_each(
                 |keys| {
                     let mut writes = pipe();
                     keys.for_each(|key| self.set(&mut writes, key, 0));
-                    writes.cmd("WAIT").arg(followers).arg(PATIENCE.as_secs() * 500);
+                    writes.cmd("WAIT").arg(followers).arg(TIMEOUT.as_secs() * 500);
                     writes.exec(&mut connection)
                 },
             )
@@ -158,7 +158,7 @@ impl Bulk {
         Self { keys, versions, meter }
     }
 
-    fn write(&self, client: &mut Client<'_>, count: usize) -> Answer {
+    fn write(&self, client: &mut Client<'_>, count: usize) -> Reply {
         let mut pipeline = pipe();
         let mut written = Vec::new();
         for _ in 0..count {
@@ -177,7 +177,7 @@ impl Bulk {
     }
 
     /// Describes the first of these keys that has an impossible value.
-    fn first_wrong(&self, judge: &mut Client<'_>, keys: Range<usize>) -> Answer<Option<String>> {
+    fn first_wrong(&self, judge: &mut Client<'_>, keys: Range<usize>) -> Reply<Option<String>> {
         let mut reads = pipe();
         for key in keys.clone() {
             reads.cmd("GETRANGE").arg(name(key)).arg(0).arg(HEAD - 1);
@@ -185,11 +185,10 @@ impl Bulk {
         let heads: Vec<String> = judge.send("GETRANGE", &reads)?;
         Ok(keys.zip(heads).find_map(|(key, found)| {
             let Versions { sent, acknowledged } = &self.versions[key];
-            let [least, most] =
-                [acknowledged, sent].map(|it| head(key, it.load(Ordering::Relaxed)));
-            let is_possible = least <= found && found <= most;
+            let [min, max] = [acknowledged, sent].map(|it| head(key, it.load(Ordering::Relaxed)));
+            let is_possible = min <= found && found <= max;
             (!is_possible)
-                .then(|| format!("a write is lost: {} has {found:?}, not {least}", name(key)))
+                .then(|| format!("a write is lost: {} has {found:?}, not {min}", name(key)))
         }))
     }
 }
@@ -206,7 +205,7 @@ impl Workload for Bulk {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         for judge in judges {
             // Without this, the leader would answer for a replica that has lost keys.
             judge.ask::<()>("READONLY", &[] as &[&str])?;
@@ -214,7 +213,7 @@ impl Workload for Bulk {
             for keys in self.keys.batches(10_000) {
                 // A replica may still lack the last writes.
                 while let Some(wrong) = self.first_wrong(judge, keys.clone())? {
-                    if begun.elapsed() > PATIENCE {
+                    if begun.elapsed() > TIMEOUT {
                         judge.harm(wrong);
                         return Ok(());
                     }

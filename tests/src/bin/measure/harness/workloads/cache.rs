@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redis::pipe;
 
-use super::{Answer, Client, Workload, ttl_ms};
+use super::{Client, Reply, Workload, ttl_ms};
 use crate::harness::excuses::Excuse;
 use crate::table::pause;
 
@@ -14,7 +14,7 @@ const PAGE_BYTES: usize = 5_000;
 /// The size of the cache on nodes without a limit.
 const UNLIMITED_BYTES: usize = 1 << 20;
 /// Eviction works in batches, and other workloads take some memory too.
-const LEAST_KEPT: f64 = 0.9;
+const MIN_KEPT: f64 = 0.9;
 
 pub(super) struct Cache {
     keys: Vec<String>,
@@ -32,11 +32,11 @@ impl Cache {
         Self { keys, is_limited: capacity.is_some(), is_eventual, held: 0 }
     }
 
-    fn count(&self, client: &mut Client<'_>) -> Answer<usize> {
+    fn count(&self, client: &mut Client<'_>) -> Reply<usize> {
         client.ask("EXISTS", &self.keys)
     }
 
-    fn write(&self, client: &mut Client<'_>, keys: &[&String]) -> Answer {
+    fn write(&self, client: &mut Client<'_>, keys: &[&String]) -> Reply {
         let mut writes = pipe();
         for key in keys {
             writes.cmd("SET").arg((key, page(key), "PX", ttl_ms(4, self.is_eventual)));
@@ -50,7 +50,7 @@ impl Workload for Cache {
         self.is_eventual
     }
 
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         let mut held: Vec<String> = client.ask("KEYS", "page:*")?;
         held.sort_unstable();
         let missing: Vec<_> =
@@ -91,18 +91,17 @@ impl Workload for Cache {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let held = self.held;
-        let room = judges[0].round().room.get().copied().unwrap_or(1.0);
+        let headroom = judges[0].round().headroom.get().copied().unwrap_or(1.0);
         judges[0].verify(|judge| {
             let now = self.count(judge)?;
-            let keeps =
-                |part: f64| self.is_limited && now as f64 >= held as f64 * part * LEAST_KEPT;
-            if keeps(room) && !keeps(1.0) {
+            let keeps = |part: f64| self.is_limited && now as f64 >= held as f64 * part * MIN_KEPT;
+            if keeps(headroom) && !keeps(1.0) {
                 judge.excuse(Excuse::FurtherCopies);
             }
-            let fit = if self.is_limited { held as f64 * room } else { held as f64 };
-            let is_wrong = now < held && !keeps(room);
+            let fit = if self.is_limited { held as f64 * headroom } else { held as f64 };
+            let is_wrong = now < held && !keeps(headroom);
             Ok(is_wrong.then(|| format!("{now} of {held} pages are left, though {fit:.0} fit")))
         })
     }

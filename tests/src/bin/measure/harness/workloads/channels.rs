@@ -8,10 +8,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use redis::{Connection, Msg, RedisResult, cmd};
 
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::{Failed, RETRY};
 use crate::harness::excuses::Excuse;
 use crate::harness::lock;
@@ -36,8 +36,8 @@ pub(crate) struct Channels {
 #[derive(Clone, Copy)]
 struct Message {
     sent: Instant,
-    answered: Instant,
-    receivers: Answer<usize>,
+    replied: Instant,
+    receivers: Reply<usize>,
 }
 
 /// What one connection has received.
@@ -58,15 +58,15 @@ impl Channels {
         format!("news:{}:{}:{channel}", self.round, channel / TEN)
     }
 
-    fn publish(&self, client: &mut Client<'_>) -> Answer {
+    fn publish(&self, client: &mut Client<'_>) -> Reply {
         let number = self.next.fetch_add(1, Ordering::SeqCst);
         let sent = Instant::now();
         let receivers = client.ask("PUBLISH", (self.name(number % self.count), number));
-        lock(&self.published).insert(number, Message { sent, answered: Instant::now(), receivers });
+        lock(&self.published).insert(number, Message { sent, replied: Instant::now(), receivers });
         receivers.map(drop)
     }
 
-    fn subscribe(&self, client: &mut Client<'_>) -> Answer<Subscription> {
+    fn subscribe(&self, client: &mut Client<'_>) -> Reply<Subscription> {
         let tens = client.number / TEN;
         let channels = if client.number.is_multiple_of(TEN) {
             let pattern = tens % self.count.div_ceil(TEN);
@@ -99,7 +99,7 @@ impl Channels {
                 let last = ended.received.iter().rfind(|it| *it % self.count == channel);
                 let last = last.and_then(|it| lock(&self.published).get(it).map(|it| it.sent));
                 let mut missing = self.missing(ended, end);
-                missing.retain(|(at, it)| at % self.count == channel && Some(it.answered) < last);
+                missing.retain(|(at, it)| at % self.count == channel && Some(it.replied) < last);
                 report(client, &missing);
             }
         }
@@ -108,7 +108,7 @@ impl Channels {
         {
             let missing = self.missing(open, end);
             let is_excused = missing.iter().all(|(_, it)| it.met_failure(client));
-            if is_excused || begun.elapsed() > PATIENCE / 4 {
+            if is_excused || begun.elapsed() > TIMEOUT / 4 {
                 report(client, &missing);
                 break;
             }
@@ -166,7 +166,7 @@ impl Workload for Channels {
         vec![self.subscribers.unwrap_or(2 * nodes), nodes]
     }
 
-    fn prepare(&mut self, _client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, _client: &mut Client<'_>) -> Reply {
         *self = Self { round: self.round + 1, ..Self::new(self.count, self.subscribers) };
         Ok(())
     }
@@ -179,7 +179,7 @@ impl Workload for Channels {
         }
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         (0..self.count).for_each(|channel| self.check_channel(&judges[0], channel));
         Ok(())
     }
@@ -187,7 +187,7 @@ impl Workload for Channels {
 
 impl Message {
     fn met_failure(&self, client: &Client<'_>) -> bool {
-        client.round().met_failure(self.sent, self.answered)
+        client.round().met_failure(self.sent, self.replied)
     }
 }
 

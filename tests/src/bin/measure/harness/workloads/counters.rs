@@ -5,7 +5,7 @@
 use redis::pipe;
 
 use super::ledger::Counts;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::READ_BETWEEN_WRITES;
 
 /// Counters of each client: enough to reach most partitions.
@@ -23,9 +23,9 @@ impl Counters {
         Self { clients, is_eventual, counts: Counts::default() }
     }
 
-    fn record(&self, client: &Client<'_>, key: &str, answer: Answer<u64>) {
-        self.counts.add(key, &answer);
-        if let (Ok(value), false) = (answer, self.is_eventual) {
+    fn record(&self, client: &Client<'_>, key: &str, reply: Reply<u64>) {
+        self.counts.add(key, &reply);
+        if let (Ok(value), false) = (reply, self.is_eventual) {
             self.counts.observe(client, key, value);
         }
     }
@@ -44,22 +44,22 @@ impl Workload for Counters {
         client.repeat(|client| {
             let key = &format!("counter:{}:{}", client.draw(KEYS), client.number);
             if client.draw(2) == 0 {
-                let answer = client.ask("INCR", key);
-                self.record(client, key, answer);
-                return answer.map(drop);
+                let reply = client.ask("INCR", key);
+                self.record(client, key, reply);
+                return reply.map(drop);
             }
-            let answer: Answer<[u64; 3]> =
+            let reply: Reply<[u64; 3]> =
                 client.send(READ_BETWEEN_WRITES, pipe().incr(key, 1).get(key).incr(key, 1));
-            self.record(client, key, answer.map(|it| it[0]));
-            if let (Ok([_, read, _]), false) = (answer, self.is_eventual) {
+            self.record(client, key, reply.map(|it| it[0]));
+            if let (Ok([_, read, _]), false) = (reply, self.is_eventual) {
                 self.counts.observe(client, key, read);
             }
-            self.record(client, key, answer.map(|it| it[2]));
-            answer.map(drop)
+            self.record(client, key, reply.map(|it| it[2]));
+            reply.map(drop)
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         self.counts.verify(judges)
     }
 }

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use driftless_tests::info::connect;
 use redis::{Connection, RedisResult, cmd, pipe};
 
 use super::full_source::FullSource;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::Failure;
 use crate::harness::client::RETRY;
 use crate::redis_server::RedisServer;
@@ -93,7 +93,7 @@ impl Following {
         let mut moved = Instant::now();
         let mut checkpoint = String::new();
         while !checkpoint.contains("offset") {
-            if migration.follower.try_wait()?.is_some() || moved.elapsed() > 3 * PATIENCE {
+            if migration.follower.try_wait()?.is_some() || moved.elapsed() > 3 * TIMEOUT {
                 return Err("the follower does not finish its copy".into());
             }
             pause(RETRY);
@@ -128,7 +128,7 @@ impl Following {
                 return Err(format!("the follower has ended with {status}").into());
             }
             match succeed(&mut self.tool("compare", &migration.source, node)) {
-                Err(_) if begun.elapsed() < PATIENCE => pause(RETRY),
+                Err(_) if begun.elapsed() < TIMEOUT => pause(RETRY),
                 outcome => return outcome,
             }
         }
@@ -162,7 +162,7 @@ impl Workload for Following {
         vec![1, nodes]
     }
 
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         self.migration = self.begin(client).inspect_err(|error| client.harm(error)).ok();
         Ok(())
     }
@@ -192,7 +192,7 @@ impl Workload for Following {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let Some(migration) = self.migration.take() else { return Ok(()) };
         if let Err(error) = self.cut_over(migration, judges[0].address()) {
             judges[0].harm(error);

@@ -8,7 +8,7 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_tests::info::{Info, connect};
 use redis::{Connection, RedisResult, cmd, pipe};
 
@@ -39,7 +39,7 @@ struct Writer {
 /// Writes values that do not compress.
 struct Values {
     connection: Connection,
-    chance: Chance,
+    rng: Rng,
     noise: Vec<u8>,
     /// The length of each string, by the number in its name.
     lengths: Vec<usize>,
@@ -91,11 +91,11 @@ impl FullSource {
 impl Values {
     fn new(url: &str, noise_bytes: usize) -> RedisResult<Self> {
         let connection = connect(url)?;
-        let mut chance = Chance::new(Seed::from_number(1), 0);
+        let mut rng = Rng::new(Seed::from_number(1), 0);
         // The end of a child process can interrupt a read that has a timeout.
         connection.set_read_timeout(None)?;
-        let noise = (0..noise_bytes / 8).flat_map(|_| chance.bits().to_le_bytes()).collect();
-        Ok(Self { connection, chance, noise, lengths: Vec::new(), ahead: 0 })
+        let noise = (0..noise_bytes / 8).flat_map(|_| rng.bits().to_le_bytes()).collect();
+        Ok(Self { connection, rng, noise, lengths: Vec::new(), ahead: 0 })
     }
 
     fn add_elements(&mut self) -> RedisResult<()> {
@@ -116,11 +116,11 @@ impl Values {
     /// as its rate allows.
     fn overwrite(&mut self, mean_bytes: usize) -> RedisResult<Duration> {
         let last = self.lengths.len() as u64 - 1;
-        let shift = self.chance.up_to(12);
+        let shift = self.rng.up_to(12);
         let at = if self.ahead == 0 {
-            self.chance.up_to(last >> shift)
+            self.rng.up_to(last >> shift)
         } else {
-            self.chance.between(last / 2, last)
+            self.rng.between(last / 2, last)
         };
         let at = at as usize;
         let mut all = pipe();
@@ -132,7 +132,7 @@ impl Values {
     }
 
     fn draw(&mut self, length: usize) -> &[u8] {
-        let start = self.chance.up_to((self.noise.len() - length) as u64) as usize;
+        let start = self.rng.up_to((self.noise.len() - length) as u64) as usize;
         &self.noise[start..start + length]
     }
 }

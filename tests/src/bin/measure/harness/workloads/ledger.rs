@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::harness::client::{Answer, Client, Failed};
+use crate::harness::client::{Client, Failed, Reply};
 use crate::harness::lock;
 
 /// By key: the least and the greatest value that a counter can have.
@@ -12,11 +12,11 @@ pub(super) struct Counts(Mutex<BTreeMap<String, (u64, u64)>>);
 
 impl Counts {
     /// Records an attempt to add 1.
-    pub(super) fn add<T>(&self, key: &str, answer: &Answer<T>) {
+    pub(super) fn add<T>(&self, key: &str, reply: &Reply<T>) {
         let mut all = lock(&self.0);
-        let (least, most) = all.entry(key.to_owned()).or_default();
-        *least += u64::from(answer.is_ok());
-        *most += u64::from(!matches!(answer, Err(Failed::Refused)));
+        let (min, max) = all.entry(key.to_owned()).or_default();
+        *min += u64::from(reply.is_ok());
+        *max += u64::from(!matches!(reply, Err(Failed::Refused)));
     }
 
     /// Checks a value that the only writer of a consensus key has seen.
@@ -29,7 +29,7 @@ impl Counts {
     }
 
     /// Reads all counters through each node.
-    pub(super) fn verify(&self, judges: &mut [Client<'_>]) -> Answer {
+    pub(super) fn verify(&self, judges: &mut [Client<'_>]) -> Reply {
         let keys: Vec<_> = lock(&self.0).keys().cloned().collect();
         for judge in judges.iter_mut().filter(|_| !keys.is_empty()) {
             judge.verify(|judge| {
@@ -41,25 +41,25 @@ impl Counts {
     }
 
     fn wrong(&self, key: &str, value: u64) -> Option<String> {
-        let (least, most) = lock(&self.0).get(key).copied().unwrap_or_default();
-        (value < least || value > most).then(|| format!("{key} is {value}, not {least} to {most}"))
+        let (min, max) = lock(&self.0).get(key).copied().unwrap_or_default();
+        (value < min || value > max).then(|| format!("{key} is {value}, not {min} to {max}"))
     }
 }
 
-/// By number of a job: the answer to its producer, and how often it was delivered.
+/// By number of a job: the reply to its producer, and how often it was delivered.
 #[derive(Default)]
-pub(super) struct Jobs(Mutex<Vec<(Answer, u32)>>);
+pub(super) struct Jobs(Mutex<Vec<(Reply, u32)>>);
 
 impl Jobs {
     /// Sends the next job.
-    pub(super) fn produce(&self, send: impl FnOnce(usize) -> Answer) -> Answer {
+    pub(super) fn produce(&self, send: impl FnOnce(usize) -> Reply) -> Reply {
         let mut all = lock(&self.0);
         let job = all.len();
         all.push((Err(Failed::Unknown), 0));
         drop(all);
-        let answer = send(job);
-        lock(&self.0)[job].0 = answer;
-        answer
+        let reply = send(job);
+        lock(&self.0)[job].0 = reply;
+        reply
     }
 
     pub(super) fn deliver(&self, job: usize) {
@@ -93,8 +93,8 @@ mod tests {
     #[test]
     fn only_an_unknown_outcome_leaves_a_count_open() {
         let counts = Counts::default();
-        for answer in [Ok(()), Err(Failed::Refused), Err(Failed::Unknown)] {
-            counts.add("n", &answer);
+        for reply in [Ok(()), Err(Failed::Refused), Err(Failed::Unknown)] {
+            counts.add("n", &reply);
         }
         assert_eq!(
             [0, 1, 2, 3].map(|it| counts.wrong("n", it).is_none()),
@@ -103,18 +103,18 @@ mod tests {
     }
 
     #[test]
-    fn a_job_comes_as_often_as_its_answer_says() {
+    fn a_job_comes_as_often_as_its_reply_says() {
         let cases = [
             (Ok(()), [1, 0, 1]),
             (Err(Failed::Refused), [0, 1, 1]),
             (Err(Failed::Unknown), [0, 0, 1]),
         ];
-        for (answer, faults) in cases {
+        for (reply, faults) in cases {
             for (times, faults) in faults.into_iter().enumerate() {
                 let jobs = Jobs::default();
-                assert_eq!(jobs.produce(|_| answer), answer);
+                assert_eq!(jobs.produce(|_| reply), reply);
                 (0..times).for_each(|_| jobs.deliver(0));
-                assert_eq!(jobs.settle(0).len(), faults, "{answer:?}, {times} times");
+                assert_eq!(jobs.settle(0).len(), faults, "{reply:?}, {times} times");
             }
         }
     }

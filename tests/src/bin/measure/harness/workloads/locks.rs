@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use super::{Answer, Client, Workload, ttl_ms};
+use super::{Client, Reply, Workload, ttl_ms};
 
 const KEYS: [&str; 4] = ["lock:0", "lock:1", "lock:2", "lock:3"];
 /// This lock is held through a whole round.
@@ -25,14 +25,14 @@ impl Locks {
     }
 
     /// Returns the token of the holder, if the lock is taken.
-    fn acquire(&self, client: &mut Client<'_>, key: &str, token: &str) -> Answer<Option<String>> {
+    fn acquire(&self, client: &mut Client<'_>, key: &str, token: &str) -> Reply<Option<String>> {
         client
             .ask("SET", (key, token, "NX", "GET", self.have_ttls.then(|| ("PX", ttl_ms(1, false)))))
     }
 }
 
 impl Workload for Locks {
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         self.is_held = Default::default();
         client.ask::<()>("DEL", (&KEYS, LONG))?;
         self.acquire(client, LONG, "judge").map(drop)
@@ -64,12 +64,12 @@ impl Workload for Locks {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         release(&mut judges[0], LONG, "judge")
     }
 }
 
-fn release(client: &mut Client<'_>, key: &str, token: &str) -> Answer {
+fn release(client: &mut Client<'_>, key: &str, token: &str) -> Reply {
     if !client.ask::<bool>("EVAL", (RELEASE, 1, key, token))? {
         client.harm(format!("{key} has ended before its release"));
     }

@@ -29,7 +29,7 @@ pub(super) use watches::Watches;
 
 use std::path::Path;
 
-use super::client::{Answer, Client, EVENTUAL_KEYSPACE};
+use super::client::{Client, EVENTUAL_KEYSPACE, Reply};
 use super::configuration::Configuration;
 
 /// An application. Its clients judge errors, so it judges only the contents of replies.
@@ -55,7 +55,7 @@ pub(crate) trait Workload: Sync {
     }
 
     /// Runs before the clients of each round start.
-    fn prepare(&mut self, _client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, _client: &mut Client<'_>) -> Reply {
         Ok(())
     }
 
@@ -63,7 +63,7 @@ pub(crate) trait Workload: Sync {
     fn run(&self, role: usize, client: &mut Client<'_>);
 
     /// Runs after the clients have stopped, with one judge at each node.
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer;
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply;
 }
 
 /// The workloads by name.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use driftless_tests::http::Kept;
 use redis::{Connection, RedisResult, cmd};
 
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::lock;
 use crate::table::pause;
 
@@ -29,7 +29,7 @@ impl Modest {
         Self { keyspace, is_eventual, written: Mutex::default() }
     }
 
-    fn write_and_read(&self, client: &mut Client<'_>) -> Answer {
+    fn write_and_read(&self, client: &mut Client<'_>) -> Reply {
         let key = format!("{}:{}", client.number, lock(&self.written).len());
         let is_written = patiently(client, "SET", |connection| set(&key, connection))?;
         lock(&self.written).extend(is_written.then(|| (client.number, key.clone())));
@@ -52,7 +52,7 @@ impl Workload for Modest {
 
     fn run(&self, _role: usize, client: &mut Client<'_>) {
         let url = format!("redis://{}/", client.address());
-        let http = client.doors().http;
+        let http = client.listeners().http;
         client.repeat(|client| {
             pause(PAUSE);
             self.write_and_read(client)?;
@@ -67,7 +67,7 @@ impl Workload for Modest {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let written = lock(&self.written);
         if written.is_empty() {
             judges[0].harm("no write was acknowledged");
@@ -94,7 +94,7 @@ fn patiently<T>(
     client: &mut Client<'_>,
     name: &str,
     mut request: impl FnMut(&mut Connection) -> RedisResult<T>,
-) -> Answer<T> {
+) -> Reply<T> {
     client.call(name, |connection| {
         connection.set_read_timeout(Some(LONGEST_WAIT))?;
         retry(LONGEST_WAIT, || request(connection))
@@ -117,13 +117,13 @@ fn set(key: &str, connection: &mut Connection) -> RedisResult<bool> {
 
 /// Repeats an attempt while it gets error replies. A closed or silent connection fails at once.
 pub(super) fn retry<T>(
-    most: Duration,
+    max: Duration,
     mut attempt: impl FnMut() -> RedisResult<T>,
 ) -> RedisResult<T> {
     let begun = Instant::now();
     loop {
         match attempt() {
-            Err(error) if !error.is_io_error() && begun.elapsed() < most => pause(PAUSE),
+            Err(error) if !error.is_io_error() && begun.elapsed() < max => pause(PAUSE),
             outcome => return outcome,
         }
     }

@@ -7,11 +7,11 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use redis::{from_redis_value, parse_redis_value, pipe};
 
 use super::ledger::Jobs;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::Failed;
 use crate::table::pause;
 
@@ -39,14 +39,14 @@ impl Queues {
         Self { workers, ..Self::default() }
     }
 
-    fn produce(&self, client: &mut Client<'_>) -> Answer {
+    fn produce(&self, client: &mut Client<'_>) -> Reply {
         self.jobs.produce(|job| match job % 3 {
             0 => client.ask("ZADD", (SET, job, job)),
             _ => client.ask("RPUSH", (LIST, job)),
         })
     }
 
-    fn work(&self, client: &mut Client<'_>) -> Answer {
+    fn work(&self, client: &mut Client<'_>) -> Reply {
         self.record(match client.draw(3) {
             0 => client.ask("BLPOP", (LIST, TIMEOUT_S)),
             1 => client.ask("BZPOPMIN", (SET, TIMEOUT_S)),
@@ -55,13 +55,13 @@ impl Queues {
     }
 
     /// Waits for a job on a connection of its own, and hangs up after a moment.
-    fn visit(&self, client: &mut Client<'_>) -> Answer {
+    fn visit(&self, client: &mut Client<'_>) -> Reply {
         let address = client.address();
         let stay = Duration::from_millis(client.draw(5) as u64);
         self.record(client.call("BLPOP and a hang-up", |usual| {
             let mut stream = TcpStream::connect(address)?;
             let mut reply = Vec::new();
-            stream.set_read_timeout(Some(PATIENCE))?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             stream.write_all(format!("BLPOP {LIST} 0\r\n").as_bytes())?;
             pause(stay);
             stream.shutdown(Shutdown::Write)?;
@@ -74,7 +74,7 @@ impl Queues {
     }
 
     /// Records the reply to a pop: a key and a job, or nothing.
-    fn record(&self, popped: Answer<Vec<String>>) -> Answer {
+    fn record(&self, popped: Reply<Vec<String>>) -> Reply {
         self.unanswered.fetch_add(usize::from(popped == Err(Failed::Unknown)), Ordering::Relaxed);
         if let Some(job) = popped?.get(1) {
             self.jobs.deliver(job.parse().expect("jobs are numbers"));
@@ -97,7 +97,7 @@ impl Workload for Queues {
         }
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         for (read, key) in [("LRANGE", LIST), ("LRANGE", DONE), ("ZRANGE", SET)] {
             let (left, ()): (Vec<usize>, ()) =
                 judges[0].send(read, pipe().atomic().cmd(read).arg((key, 0, -1)).del(key))?;
@@ -116,13 +116,13 @@ impl Workload for Queues {
 fn work_off_backlog(client: &mut Client<'_>) {
     const BATCH: [&str; 20] = ["job"; _];
     let key = format!("backlog:{}", client.number);
-    let mut least = 0;
+    let mut min = 0;
     client.assist(|client| {
-        if least == 0 {
+        if min == 0 {
             client.ask::<()>("RPUSH", (&key, &BATCH))?;
-            least = BATCH.len();
+            min = BATCH.len();
         }
-        least -= 1;
+        min -= 1;
         match client.ask("BLPOP", (&key, TIMEOUT_S))? {
             Some(()) => (),
             None => client.harm("BLPOP returns nil for a list with elements"),

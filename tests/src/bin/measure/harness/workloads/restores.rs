@@ -7,11 +7,12 @@ use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use driftless::{calendar, clock};
+use driftless::calendar;
+use driftless::system::clock;
 use driftless_core::WallTime;
 use redis::{ErrorKind, RedisError, pipe};
 
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::excuses::Excuse;
 use crate::table::pause;
 
@@ -30,7 +31,7 @@ pub(super) struct Restores {
 }
 
 impl Restores {
-    fn undo_a_mistake(&self, client: &mut Client<'_>) -> Answer {
+    fn undo_a_mistake(&self, client: &mut Client<'_>) -> Reply {
         let mut expected = names();
         let later = client.draw(KEYS);
         let mut mistake = pipe();
@@ -50,7 +51,7 @@ impl Restores {
     }
 
     /// Runs the program of the client's node.
-    fn restore(&self, client: &mut Client<'_>) -> Answer {
+    fn restore(&self, client: &mut Client<'_>) -> Reply {
         let info: redis::InfoDict = client.ask("INFO", "server")?;
         let program = format!("/proc/{}/exe", info.get::<u32>("process_id").unwrap_or_default());
         let time = calendar::show(self.time.expect("the round was prepared"));
@@ -103,7 +104,7 @@ impl Workload for Restores {
         true
     }
 
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         if self.time.is_some() {
             return Ok(());
         }
@@ -118,7 +119,7 @@ impl Workload for Restores {
         client.repeat(|client| self.undo_a_mistake(client));
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         self.undo_a_mistake(judges.last_mut().expect("a node runs"))
     }
 }

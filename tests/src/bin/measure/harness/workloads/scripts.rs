@@ -3,7 +3,7 @@
 //! Verdict: they stay loaded, each call runs once, and no reader sees half of one.
 
 use super::ledger::Counts;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 
 const KEYS: usize = 8;
 const WRITE: &str = "redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])";
@@ -17,7 +17,7 @@ pub(super) struct Scripts {
 }
 
 impl Workload for Scripts {
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         if self.digests.is_empty() {
             self.digests =
                 [WRITE, READ].map(|it| sha1_smol::Sha1::from(it).digest().to_string()).into();
@@ -33,7 +33,7 @@ impl Workload for Scripts {
         client.repeat(|client| {
             let key = &format!("{{quota:{}:{}}}", client.draw(KEYS), client.number);
             let keys = (2, key, format!("{key}:copy"));
-            let answer = match client.draw(3) {
+            let reply = match client.draw(3) {
                 0 => client.ask("EVALSHA", (&self.digests[0], keys)),
                 1 => client.ask("FCALL", ("spend", keys)),
                 _ => {
@@ -46,12 +46,12 @@ impl Workload for Scripts {
                     return Ok(());
                 }
             };
-            self.counts.add(key, &answer);
-            answer.map(|value| self.counts.observe(client, key, value))
+            self.counts.add(key, &reply);
+            reply.map(|value| self.counts.observe(client, key, value))
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         self.counts.verify(judges)
     }
 }

@@ -8,11 +8,11 @@ use std::time::Instant;
 
 use redis::pipe;
 
-use super::{Answer, Client, Workload, ttl_ms};
+use super::{Client, Reply, Workload, ttl_ms};
 use crate::harness::lock;
 
 /// With more sessions than this, users log out.
-const MOST: usize = 60;
+const MAX: usize = 60;
 /// Each failover may add a message delay to a TTL, which is long on a busy machine.
 const TOLERANCE_MS: i64 = 10_000;
 
@@ -43,7 +43,7 @@ impl Sessions {
         ttl_ms(8, self.is_eventual)
     }
 
-    fn log_in(&self, client: &mut Client<'_>) -> Answer {
+    fn log_in(&self, client: &mut Client<'_>) -> Reply {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let key = format!("session:{number}");
         let sent = Instant::now();
@@ -60,7 +60,7 @@ impl Sessions {
         Ok(())
     }
 
-    fn come_back(&self, client: &mut Client<'_>, session: Session) -> Answer {
+    fn come_back(&self, client: &mut Client<'_>, session: Session) -> Reply {
         let asked = Instant::now();
         let left_ms = client.ask("PTTL", &session.key)?;
         match self.wrong(&session, asked, left_ms) {
@@ -76,13 +76,13 @@ impl Sessions {
 
     /// Judges a reply to PTTL.
     fn wrong(&self, session: &Session, asked: Instant, left_ms: i64) -> Option<String> {
-        let least = self.ttl_ms() - session.sent.elapsed().as_millis() as i64 - TOLERANCE_MS;
-        let most = self.ttl_ms() - (asked - session.acknowledged).as_millis() as i64 + TOLERANCE_MS;
+        let min = self.ttl_ms() - session.sent.elapsed().as_millis() as i64 - TOLERANCE_MS;
+        let max = self.ttl_ms() - (asked - session.acknowledged).as_millis() as i64 + TOLERANCE_MS;
         match left_ms {
-            -2 => Some(format!("{} is gone, {} s before its time", session.key, least / 1_000)),
+            -2 => Some(format!("{} is gone, {} s before its time", session.key, min / 1_000)),
             // An eventual TTL follows the wall clock through its steps.
-            0.. if self.is_eventual || (least..=most).contains(&left_ms) => None,
-            _ => Some(format!("{} has a TTL of {left_ms} ms, not {least} to {most}", session.key)),
+            0.. if self.is_eventual || (min..=max).contains(&left_ms) => None,
+            _ => Some(format!("{} has a TTL of {left_ms} ms, not {min} to {max}", session.key)),
         }
     }
 }
@@ -95,7 +95,7 @@ impl Workload for Sessions {
     fn run(&self, _role: usize, client: &mut Client<'_>) {
         client.repeat(|client| {
             let mut live = lock(&self.live);
-            let session = (live.len() > MOST).then(|| live.swap_remove(client.draw(MOST)));
+            let session = (live.len() > MAX).then(|| live.swap_remove(client.draw(MAX)));
             drop(live);
             match session {
                 Some(session) => self.come_back(client, session),
@@ -104,7 +104,7 @@ impl Workload for Sessions {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let mut live = lock(&self.live);
         let ended = std::mem::take(&mut *lock(&self.ended));
         let mut reads = pipe();

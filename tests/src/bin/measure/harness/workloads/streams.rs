@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use redis::{Value, from_redis_value_ref};
 
 use super::ledger::Jobs;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::Failed;
 use crate::harness::lock;
 
@@ -30,10 +30,10 @@ pub(super) struct Streams {
 
 impl Streams {
     /// Returns whether there were new entries.
-    fn consume(&self, client: &mut Client<'_>) -> Answer<bool> {
+    fn consume(&self, client: &mut Client<'_>) -> Reply<bool> {
         let words =
             ("GROUP", GROUP, client.number, "COUNT", COUNT, "BLOCK", 200, "STREAMS", STREAM, ">");
-        let reply: Answer<Vec<Vec<Value>>> = client.ask("XREADGROUP", words);
+        let reply: Reply<Vec<Vec<Value>>> = client.ask("XREADGROUP", words);
         self.unanswered.fetch_add(usize::from(reply == Err(Failed::Unknown)), Ordering::Relaxed);
         let Some(stream) = reply?.pop() else { return Ok(false) };
         let (ids, jobs): (Vec<_>, Vec<_>) = entries(&stream[1]).unzip();
@@ -54,7 +54,7 @@ impl Workload for Streams {
         vec![nodes, nodes]
     }
 
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         if std::mem::replace(&mut self.exists, true) {
             return client.ask("XTRIM", (STREAM, "MAXLEN", 100));
         }
@@ -69,7 +69,7 @@ impl Workload for Streams {
         }
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let judge = &mut judges[0];
         let mut unseen = 0;
         while self.consume(judge)? {}

@@ -7,11 +7,11 @@ use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use redis::{PushInfo, PushKind, cmd, from_redis_value_ref};
 
 use super::ledger::Counts;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::RETRY;
 use crate::harness::lock;
 use crate::table::pause;
@@ -34,13 +34,13 @@ struct Cached {
 }
 
 impl Tracking {
-    fn write(&self, client: &mut Client<'_>) -> Answer {
+    fn write(&self, client: &mut Client<'_>) -> Reply {
         let key = name(client.draw(KEYS));
-        let answer = client.ask::<u64>("INCR", &key);
-        self.counts.add(&key, &answer);
+        let reply = client.ask::<u64>("INCR", &key);
+        self.counts.add(&key, &reply);
         let mut all = lock(&self.newest);
         let newest = all.entry(key).or_default();
-        *newest = answer?.max(*newest);
+        *newest = reply?.max(*newest);
         Ok(())
     }
 
@@ -63,12 +63,12 @@ impl Tracking {
             if missing.is_empty() {
                 return Ok(());
             }
-            let least: Vec<_> = missing.iter().map(|key| self.newest(key)).collect();
+            let min: Vec<_> = missing.iter().map(|key| self.newest(key)).collect();
             let values: Vec<Option<u64>> = client.ask("MGET", &missing)?;
-            for ((key, least), value) in missing.into_iter().zip(least).zip(values) {
+            for ((key, min), value) in missing.into_iter().zip(min).zip(values) {
                 let value = value.unwrap_or(0);
-                if value < least {
-                    client.harm(format!("{key} is {value} after {least} was acknowledged"));
+                if value < min {
+                    client.harm(format!("{key} is {value} after {min} was acknowledged"));
                 }
                 cached.values.insert(key.clone(), value);
             }
@@ -79,7 +79,7 @@ impl Tracking {
             && cached.invalidate(client).is_ok()
             && let Some((key, _)) = cached.values.iter().find(|(key, it)| **it < self.newest(key))
         {
-            if begun.elapsed() > PATIENCE / 4 {
+            if begun.elapsed() > TIMEOUT / 4 {
                 return client.harm(format!("{key} has changed, but is not invalidated"));
             }
             pause(RETRY);
@@ -104,14 +104,14 @@ impl Workload for Tracking {
         }
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         self.counts.verify(judges)
     }
 }
 
 impl Cached {
     /// Applies the invalidations up to the reply to a PING.
-    fn invalidate(&mut self, client: &mut Client<'_>) -> Answer {
+    fn invalidate(&mut self, client: &mut Client<'_>) -> Reply {
         client.call("PING", |connection| cmd("PING").exec(connection))?;
         for push in self.pushes.try_iter().filter(|it| it.kind == PushKind::Invalidate) {
             match from_redis_value_ref::<Option<Vec<String>>>(&push.data[0]) {

@@ -10,7 +10,7 @@ use driftless_core::resp::{Value, decode};
 use redis::pipe;
 
 use super::ledger::Counts;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::client::RETRY;
 use crate::harness::lock;
 use crate::harness::nodes::save;
@@ -41,7 +41,7 @@ impl Transfers {
         Self { tellers, tag, saver, accounts, receipts: Counts::default() }
     }
 
-    fn transfer(&self, client: &mut Client<'_>) -> Answer {
+    fn transfer(&self, client: &mut Client<'_>) -> Reply {
         let own = &format!("{}teller:{}", self.tag, client.number);
         let first = client.draw(ACCOUNTS);
         let amount = 1 + client.draw(1_000).cast_signed();
@@ -50,7 +50,7 @@ impl Transfers {
         let to = &self.accounts[second];
         let mut writes = pipe();
         writes.atomic().incr(own, 1);
-        let answer: Answer<Option<()>> = match client.draw(3) {
+        let reply: Reply<Option<()>> = match client.draw(3) {
             0 => client.send("EXEC", writes.decr(from, amount).incr(to, amount)),
             1 => {
                 client.ask::<()>("WATCH", (from, to))?;
@@ -60,13 +60,13 @@ impl Transfers {
             }
             _ => client.ask("EVAL", (SCRIPT, 3, from, to, own, amount)),
         };
-        if answer != Ok(None) {
-            self.receipts.add(own, &answer);
+        if reply != Ok(None) {
+            self.receipts.add(own, &reply);
         }
-        answer.map(|done| client.count(done.is_some().into()))
+        reply.map(|done| client.count(done.is_some().into()))
     }
 
-    fn audit(&self, client: &mut Client<'_>) -> Answer {
+    fn audit(&self, client: &mut Client<'_>) -> Reply {
         let (balances,): (Vec<Option<i64>>,) =
             client.send("EXEC", pipe().atomic().cmd("MGET").arg(&self.accounts))?;
         check_sum(client, "a transaction", &balances.into_iter().flatten().collect::<Vec<_>>());
@@ -74,7 +74,7 @@ impl Transfers {
     }
 
     /// Writes each account by itself, which no lock may prevent.
-    fn touch_all(&self, client: &mut Client<'_>) -> Answer {
+    fn touch_all(&self, client: &mut Client<'_>) -> Reply {
         let mut writes = pipe();
         for account in &self.accounts {
             writes.incr(account, 0);
@@ -102,7 +102,7 @@ impl Workload for Transfers {
         vec![self.tellers.unwrap_or(nodes), 1, self.saver.iter().len()]
     }
 
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         self.touch_all(client)
     }
 
@@ -121,7 +121,7 @@ impl Workload for Transfers {
         });
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let backups = lock(&judges[0].round().backups);
         if self.saver.is_some() && backups.is_empty() {
             judges[0].harm("no backup has succeeded");

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use redis::pipe;
 
 use super::ledger::Counts;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::harness::excuses::Excuse;
 
 const RIVAL: usize = 0;
@@ -28,16 +28,16 @@ impl Watches {
     }
 
     /// Returns whether the addition has counted.
-    fn add(&self, client: &mut Client<'_>) -> Answer<bool> {
+    fn add(&self, client: &mut Client<'_>) -> Reply<bool> {
         let own = format!("{SUM}:{}", client.number);
         let (sum,): (Option<u64>,) =
             client.send("WATCH", pipe().cmd("WATCH").arg(SUM).ignore().get(SUM))?;
-        let answer: Answer<Option<((), u64)>> =
+        let reply: Reply<Option<((), u64)>> =
             client.send("EXEC", pipe().atomic().set(SUM, sum.unwrap_or(0) + 1).incr(&own, 1));
-        if answer != Ok(None) {
-            self.counts.add(&own, &answer);
+        if reply != Ok(None) {
+            self.counts.add(&own, &reply);
         }
-        Ok(answer?.inspect(|((), count)| self.counts.observe(client, &own, *count)).is_some())
+        Ok(reply?.inspect(|((), count)| self.counts.observe(client, &own, *count)).is_some())
     }
 
     /// Watches a new key during each pause.
@@ -76,7 +76,7 @@ impl Workload for Watches {
         }
     }
 
-    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Reply {
         let rivals = 0..self.rivals.unwrap_or(judges.len());
         let keys: Vec<_> = rivals.map(|number| format!("{SUM}:{number}")).collect();
         let values: Vec<Option<u64>> = judges[0].ask("MGET", (SUM, keys))?;

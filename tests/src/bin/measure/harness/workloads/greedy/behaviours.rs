@@ -6,13 +6,13 @@
 use driftless_sim::generate::Command;
 use redis::{Cmd, cmd};
 
-use super::load::{Door, Load, RECURRING, UNIQUE};
+use super::load::{Listener, Load, RECURRING, UNIQUE};
 
 /// One way to make a node hold memory.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Behaviour {
     pub(crate) name: &'static str,
-    door: Door,
+    listener: Listener,
     /// What each client sends first.
     opening: &'static str,
     /// What the clients then repeat without waiting for replies, and how often in all.
@@ -25,12 +25,17 @@ pub(crate) struct Behaviour {
     pub(crate) fills: bool,
 }
 
-const fn row(name: &'static str, door: Door, request: &'static str, times: usize) -> Behaviour {
-    Behaviour { name, door, opening: "", request, times, reads: true, feed: "", fills: false }
+const fn row(
+    name: &'static str,
+    listener: Listener,
+    request: &'static str,
+    times: usize,
+) -> Behaviour {
+    Behaviour { name, listener, opening: "", request, times, reads: true, feed: "", fills: false }
 }
 
 const fn redis(name: &'static str, request: &'static str, times: usize) -> Behaviour {
-    row(name, Door::Redis, request, times)
+    row(name, Listener::Redis, request, times)
 }
 
 impl Behaviour {
@@ -39,7 +44,7 @@ impl Behaviour {
         let commands = |text: &str| {
             let text = text.replace('%', RECURRING).replace('#', UNIQUE);
             let text = text.replace('<', "«").replace('>', "»");
-            if self.door.is_raw() {
+            if self.listener.is_raw() {
                 vec![vec![text.into()]]
             } else {
                 text.split_terminator(';').map(with_ballast).collect()
@@ -48,7 +53,7 @@ impl Behaviour {
         let opening = commands(self.opening);
         let request = commands(self.request);
         let times = self.times.div_ceil(clients);
-        let load = Load { door: self.door, opening, request, times, reads: self.reads };
+        let load = Load { listener: self.listener, opening, request, times, reads: self.reads };
         let feeder = (!self.feed.is_empty()).then(|| redis(self.name, self.feed, 5_000).loads(1));
         [vec![load; clients], feeder.unwrap_or_default()].concat()
     }
@@ -149,8 +154,8 @@ pub(crate) const ALL: &[Behaviour] = &[
     redis("writers", "SET k <4096>", 200),
     redis("small-writers", "SET k <1>", 500_000).unread(),
     redis("oversized", "SET k <8192><8192><8192>", 20),
-    row("half-requests", Door::RawRedis, "*2\r\n$4\r\nECHO\r\n$8000000\r\n<4096>", 1),
-    row("many-arguments", Door::RawRedis, "$1024\r\n<1>\r\n", 500_000).after("*900000\r\n"),
+    row("half-requests", Listener::RawRedis, "*2\r\n$4\r\nECHO\r\n$8000000\r\n<4096>", 1),
+    row("many-arguments", Listener::RawRedis, "$1024\r\n<1>\r\n", 500_000).after("*900000\r\n"),
     redis("readers", "GET page", 3_000),
     redis("slow-readers", "GET page", 5_000).unread(),
     redis("sudden-readers", "GET #;GET #;GET #;MGET page page page page #", 2_000).unread(),
@@ -171,20 +176,20 @@ pub(crate) const ALL: &[Behaviour] = &[
     redis("script-texts", "EVAL return'#'--<64> 0;SCRIPT LOAD --#<64>", 2_000).after(CONSENSUS),
     redis("script-heaps", HUNGRY_SCRIPT, 50).after(CONSENSUS),
     redis("capped-stream", "XADD s MAXLEN ~ 3 * f <1024>", 400).after(CONSENSUS),
-    row("cluster-writers", Door::ClusterMode, "SET k <4096>", 200),
-    row("cluster-readers", Door::ClusterMode, "GET page", 5_000).after("READONLY").unread(),
-    row("http-writers", Door::Http, HTTP_PUT, 400),
-    row("http-half-bodies", Door::Http, HTTP_HALF, 1),
-    row("http-half-heads", Door::Http, "GET / HTTP/1.1\r\nx-long: <380>", 1),
-    row("http-readers", Door::Http, HTTP_GET, 5_000).unread(),
-    row("http-dashboards", Door::Http, HTTP_LIVE, 1).unread(),
-    row("line-writers", Door::Lines, "SET k <2048>\n", 400),
-    row("half-lines", Door::Lines, "SET k <2048>", 1),
-    row("line-readers", Door::Lines, "GET page\n", 5_000).unread(),
-    row("grpc-writers", Door::Grpc, "SET k <1024>", 300),
-    row("grpc-readers", Door::Grpc, "GET page", 1_000).unread(),
-    row("grpc-watchers", Door::Grpc, "WATCH", 1_000).fed_by("SET k <128>"),
-    row("strangers", Door::Peers, "<1024>", 1),
+    row("cluster-writers", Listener::ClusterMode, "SET k <4096>", 200),
+    row("cluster-readers", Listener::ClusterMode, "GET page", 5_000).after("READONLY").unread(),
+    row("http-writers", Listener::Http, HTTP_PUT, 400),
+    row("http-half-bodies", Listener::Http, HTTP_HALF, 1),
+    row("http-half-heads", Listener::Http, "GET / HTTP/1.1\r\nx-long: <380>", 1),
+    row("http-readers", Listener::Http, HTTP_GET, 5_000).unread(),
+    row("http-dashboards", Listener::Http, HTTP_LIVE, 1).unread(),
+    row("line-writers", Listener::Lines, "SET k <2048>\n", 400),
+    row("half-lines", Listener::Lines, "SET k <2048>", 1),
+    row("line-readers", Listener::Lines, "GET page\n", 5_000).unread(),
+    row("grpc-writers", Listener::Grpc, "SET k <1024>", 300),
+    row("grpc-readers", Listener::Grpc, "GET page", 1_000).unread(),
+    row("grpc-watchers", Listener::Grpc, "WATCH", 1_000).fed_by("SET k <128>"),
+    row("strangers", Listener::Peers, "<1024>", 1),
     redis("large-keys", "SET # <512> EX 900", 1_000).filling(),
     redis("small-keys", "SET # <2> EX 900", 200_000).filling(),
     redis("changing-values", CHANGING_VALUES, 20_000).filling(),

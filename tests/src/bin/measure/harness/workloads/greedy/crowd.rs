@@ -13,8 +13,8 @@ use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::Channel;
 
-use super::load::{Chunk, Door, Load, chunks};
-use crate::harness::round::Doors;
+use super::load::{Chunk, Listener, Load, chunks};
+use crate::harness::round::Listeners;
 
 /// Small socket buffers leave the bytes with the node, rather than with the kernel.
 const SOCKET_BYTES: u32 = 128 << 10;
@@ -24,11 +24,11 @@ pub(super) struct Crowd(Runtime);
 
 impl Crowd {
     /// Connects one client for each load to a node.
-    pub(super) fn connect(loads: Vec<Load>, doors: &Doors) -> Self {
+    pub(super) fn connect(loads: Vec<Load>, listeners: &Listeners) -> Self {
         let runtime = Builder::new_current_thread().enable_all().build().expect("it needs 3 files");
         for load in loads {
-            let address = load.door.address(doors);
-            if load.door == Door::Grpc {
+            let address = load.listener.address(listeners);
+            if load.listener == Listener::Grpc {
                 runtime.spawn(call(load, address));
             } else {
                 runtime.spawn(send(load, address));
@@ -44,7 +44,7 @@ impl Crowd {
 }
 
 async fn send(load: Load, address: SocketAddr) -> io::Result<()> {
-    let Load { door, opening, request, times, reads } = load;
+    let Load { listener, opening, request, times, reads } = load;
     let socket = TcpSocket::new_v4()?;
     socket.set_send_buffer_size(SOCKET_BYTES)?;
     socket.set_recv_buffer_size(SOCKET_BYTES)?;
@@ -53,8 +53,8 @@ async fn send(load: Load, address: SocketAddr) -> io::Result<()> {
         tokio::spawn(async move { tokio::io::copy(&mut input, &mut tokio::io::sink()).await });
     }
     let mut output = BufWriter::new(output);
-    let opening = door.encode(&opening);
-    let request = door.encode(&request);
+    let opening = listener.encode(&opening);
+    let request = listener.encode(&request);
     for chunks in std::iter::once(&opening).chain(std::iter::repeat_n(&request, times)) {
         for chunk in chunks {
             output.write_all(&chunk.bytes()).await?;

@@ -7,12 +7,12 @@
 use clap::ValueEnum;
 use driftless_core::command::may_join;
 use driftless_core::command::spec::flag;
-use driftless_core::rng::Chance;
+use driftless_core::rng::Rng;
 use driftless_sim::generate::grammar::{GRAMMAR, Row, Sender};
 use driftless_sim::generate::{Command, Generator};
 use redis::{Cmd, cmd};
 
-use super::load::{Door, Load, UNIQUE, filler};
+use super::load::{Listener, Load, UNIQUE, filler};
 use super::pick;
 
 /// The rows are dealt out to this many waves of each wrapping.
@@ -62,17 +62,17 @@ impl Wrapping {
     }
 
     /// The keyspace of its large keys. Keyspace 0 has either kind, and 2 always uses consensus.
-    pub(super) fn keyspace(self, chance: &mut Chance) -> u8 {
+    pub(super) fn keyspace(self, rng: &mut Rng) -> u8 {
         match self {
             Self::Protocol => 0,
             Self::Script | Self::Across => 2,
-            Self::Alone | Self::Forwarded | Self::Multi => pick(&[0, 2], chance),
+            Self::Alone | Self::Forwarded | Self::Multi => pick(&[0, 2], rng),
         }
     }
 
     /// The commands that make its large keys: few long elements, or so many that reads run long.
-    pub(super) fn stock(self, chance: &mut Chance) -> Vec<Cmd> {
-        let count = pick(&[32, 32, 21_000], chance);
+    pub(super) fn stock(self, rng: &mut Rng) -> Vec<Cmd> {
+        let count = pick(&[32, 32, 21_000], rng);
         let name = |at: usize| format!("{at:x<0$}", if at < 4 { 0 } else { LARGE / count });
         let names = (0..count).map(name).collect::<Vec<_>>();
         let long = "x".repeat(LARGE / 32);
@@ -104,20 +104,20 @@ impl Wrapping {
         self,
         row: &'static Row,
         (keyspace, payload): (u8, &[u8]),
-        chance: &mut Chance,
+        rng: &mut Rng,
     ) -> Load {
         let copies = match self {
-            Self::Multi | Self::Script | Self::Across => pick(&[1, 2, 2, 40], chance),
+            Self::Multi | Self::Script | Self::Across => pick(&[1, 2, 2, 40], rng),
             Self::Alone | Self::Forwarded | Self::Protocol => 1,
         };
-        let command = inflated(row, copies, payload, chance);
+        let command = inflated(row, copies, payload, rng);
         let keys = Keys {
             writes: row.spec.has(flag::WRITE),
             crosses: self == Self::Across,
-            fresh: pick(&[None, None, None, Some(0), Some(1)], chance),
+            fresh: pick(&[None, None, None, Some(0), Some(1)], rng),
         };
         let mut refill = Vec::new();
-        let door = self.door(chance);
+        let listener = self.listener(rng);
         let mut named = |turn| keys.rename(&command, turn, &mut refill);
         let mut request = match self {
             Self::Alone | Self::Forwarded | Self::Protocol => vec![named(0)],
@@ -132,7 +132,7 @@ impl Wrapping {
             }
         };
         // A write may use its key up.
-        if chance.chance(1, 2) {
+        if rng.chance(1, 2) {
             request.splice(..0, refill.clone());
         }
         // FLUSHDB would leave nothing large for the other clients.
@@ -140,31 +140,33 @@ impl Wrapping {
         let select = (keyspace > 0).then(|| words(&format!("SELECT {keyspace}")));
         let opening = select.into_iter().chain(refill).collect();
         // A client of gRPC makes all its calls at once.
-        let times = if door == Door::Grpc { 3 } else { TIMES };
-        Load { door, opening, request, times, reads: chance.chance(2, 3) }
+        let times = if listener == Listener::Grpc { 3 } else { TIMES };
+        Load { listener, opening, request, times, reads: rng.chance(2, 3) }
     }
 
-    fn door(self, chance: &mut Chance) -> Door {
+    fn listener(self, rng: &mut Rng) -> Listener {
         match self {
-            Self::Protocol => pick(&[Door::HttpCommand, Door::Grpc, Door::ClusterMode], chance),
-            _ => Door::Redis,
+            Self::Protocol => {
+                pick(&[Listener::HttpCommand, Listener::Grpc, Listener::ClusterMode], rng)
+            }
+            _ => Listener::Redis,
         }
     }
 }
 
 /// A command of a row, with the words that make it costly. A request has `copies` of it.
-fn inflated(row: &'static Row, copies: usize, payload: &[u8], chance: &mut Chance) -> Command {
-    let repeats = pick(&[1, 2, 20, 300], chance);
-    let size = filler(pick(&[1, 64, 512, 4_096], chance).min(REQUEST_KB / 2 / repeats / copies));
-    let mut generator = Generator::new(chance, |_| true).with_repeats(repeats as u64);
+fn inflated(row: &'static Row, copies: usize, payload: &[u8], rng: &mut Rng) -> Command {
+    let repeats = pick(&[1, 2, 20, 300], rng);
+    let size = filler(pick(&[1, 64, 512, 4_096], rng).min(REQUEST_KB / 2 / repeats / copies));
+    let mut generator = Generator::new(rng, |_| true).with_repeats(repeats as u64);
     let member = format!("{UNIQUE}{size}");
     let kinds: [&[&str]; 3] = [&["0", "1", "4"], &[UNIQUE], &[&member]];
-    let members = pick(&kinds, chance);
+    let members = pick(&kinds, rng);
     for (name, choices) in [
         ("value", &[size.as_str()][..]),
         ("member", members),
         ("count", &["20000"]),
-        ("signed", &[pick(&["20000", "-300", "-20000"], chance)]),
+        ("signed", &[pick(&["20000", "-300", "-20000"], rng)]),
         ("index", &["0", "-1"]),
         ("small", &["2000000"]),
         ("bit", &["16000000"]),
@@ -180,7 +182,7 @@ fn inflated(row: &'static Row, copies: usize, payload: &[u8], chance: &mut Chanc
         generator = generator.with_words(name, choices.iter().map(|it| (*it).into()).collect());
     }
     // Deadlines lie far ahead.
-    generator.with_words("payload", vec![payload.into()]).of_row(row, chance, 4_000_000_000_000)
+    generator.with_words("payload", vec![payload.into()]).of_row(row, rng, 4_000_000_000_000)
 }
 
 /// How a load names its keys.
@@ -229,11 +231,11 @@ mod tests {
 
     #[test]
     fn each_load_sends_its_row_with_a_right_number_of_arguments() {
-        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        let rng = &mut Rng::new(Seed::from_number(1), 0);
         for wrapping in Wrapping::value_variants() {
             assert!(wrapping.rows().count() > 150, "{wrapping:?}");
             for row in wrapping.rows() {
-                let request = wrapping.load(row, (0, b"payload"), chance).request;
+                let request = wrapping.load(row, (0, b"payload"), rng).request;
                 let skipped = if *wrapping == Wrapping::Script { 5 } else { 0 };
                 let mut sent = request.iter().filter_map(|it| spec_of(it.get(skipped..)?));
                 assert!(sent.any(|spec| spec.name == row.spec.name), "{}", row.spec.name);

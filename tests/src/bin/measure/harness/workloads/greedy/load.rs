@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use driftless_sim::generate::Command;
 
-use crate::harness::round::Doors;
+use crate::harness::round::Listeners;
 
 /// The mark for a unique name.
 pub(super) const UNIQUE: &str = "«»";
@@ -22,7 +22,7 @@ const DIGITS: usize = 10;
 
 /// The listener that a client uses, and its protocol there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Door {
+pub(super) enum Listener {
     Redis,
     ClusterMode,
     /// `POST /command`.
@@ -35,19 +35,19 @@ pub(super) enum Door {
     Peers,
 }
 
-impl Door {
+impl Listener {
     pub(super) fn is_raw(self) -> bool {
         matches!(self, Self::RawRedis | Self::Http | Self::Lines | Self::Peers)
     }
 
-    pub(super) fn address(self, doors: &Doors) -> std::net::SocketAddr {
+    pub(super) fn address(self, listeners: &Listeners) -> std::net::SocketAddr {
         match self {
-            Self::Redis | Self::RawRedis => doors.redis,
-            Self::ClusterMode => doors.cluster_mode,
-            Self::Http | Self::HttpCommand => doors.http,
-            Self::Lines => doors.lines,
-            Self::Grpc => doors.grpc,
-            Self::Peers => doors.peers,
+            Self::Redis | Self::RawRedis => listeners.redis,
+            Self::ClusterMode => listeners.cluster_mode,
+            Self::Http | Self::HttpCommand => listeners.http,
+            Self::Lines => listeners.lines,
+            Self::Grpc => listeners.grpc,
+            Self::Peers => listeners.peers,
         }
     }
 
@@ -68,7 +68,7 @@ impl Door {
 /// The work of one client.
 #[derive(Clone, Debug)]
 pub(super) struct Load {
-    pub(super) door: Door,
+    pub(super) listener: Listener,
     /// What it sends first.
     pub(super) opening: Vec<Command>,
     /// What it then repeats without waiting for replies, and how often.

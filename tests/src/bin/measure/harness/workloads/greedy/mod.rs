@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use driftless_core::rng::{Chance, Seed};
+use driftless_core::rng::{Rng, Seed};
 use driftless_sim::generate::grammar::Row;
-use driftless_tests::cluster::PATIENCE;
+use driftless_tests::cluster::TIMEOUT;
 use driftless_tests::info::connect;
 use redis::{Cmd, Connection, RedisResult, Value, cmd};
 use xxhash_rust::xxh3::xxh3_64;
@@ -22,7 +22,7 @@ pub(crate) use behaviours::{ALL, AT_LIMITS, Behaviour};
 pub(crate) use generated::{HANDS, Wrapping};
 
 use super::modest::retry;
-use super::{Answer, Client, Workload};
+use super::{Client, Reply, Workload};
 use crate::table::pause;
 use crowd::Crowd;
 use load::Load;
@@ -69,8 +69,8 @@ impl Greedy {
     }
 
     /// A load depends only on the seed and its name, so that `--only` repeats it.
-    fn chance(&self, name: &str) -> Chance {
-        Chance::new(Seed::from_number(self.seed.into()), xxh3_64(name.as_bytes()))
+    fn rng(&self, name: &str) -> Rng {
+        Rng::new(Seed::from_number(self.seed.into()), xxh3_64(name.as_bytes()))
     }
 
     /// Stores the large keys of a wave, and returns its loads.
@@ -88,17 +88,17 @@ impl Greedy {
                 return Ok(behaviours.iter().flat_map(|it| it.loads(each)).collect());
             }
         };
-        let chance = &mut self.chance(&format!("{wrapping:?}"));
-        let keyspace = wrapping.keyspace(chance);
-        store(keyspace, &wrapping.stock(chance), connection)?;
+        let rng = &mut self.rng(&format!("{wrapping:?}"));
+        let keyspace = wrapping.keyspace(rng);
+        store(keyspace, &wrapping.stock(rng), connection)?;
         let payload: Option<Vec<u8>> =
-            retry(PATIENCE, || cmd("DUMP").arg("{a}h0").query(connection))?;
+            retry(TIMEOUT, || cmd("DUMP").arg("{a}h0").query(connection))?;
         let payload = payload.unwrap_or_default();
         let mut loads = Vec::new();
         for row in rows {
-            let chance = &mut self.chance(&format!("{wrapping:?} {}", row.spec.name));
+            let rng = &mut self.rng(&format!("{wrapping:?} {}", row.spec.name));
             let each = 0..(wave.clients / rows.len()).max(1);
-            loads.extend(each.map(|_| wrapping.load(row, (keyspace, &payload), chance)));
+            loads.extend(each.map(|_| wrapping.load(row, (keyspace, &payload), rng)));
         }
         Ok(loads)
     }
@@ -116,12 +116,12 @@ impl Greedy {
 }
 
 impl Workload for Greedy {
-    fn prepare(&mut self, client: &mut Client<'_>) -> Answer {
+    fn prepare(&mut self, client: &mut Client<'_>) -> Reply {
         let before = self.present.take().map(|(wave, _)| wave.greed);
         let Some(wave) = self.waves.pop_front() else { return Ok(()) };
         // Full nodes would refuse the large keys of such a wave, and the writes after one.
-        let needs_room = |it: &Greed| matches!(it, Greed::Generated(..)) || it.is_at_limits();
-        let flushes = before.is_some_and(|it| needs_room(&it) || needs_room(&wave.greed));
+        let needs_headroom = |it: &Greed| matches!(it, Greed::Generated(..)) || it.is_at_limits();
+        let flushes = before.is_some_and(|it| needs_headroom(&it) || needs_headroom(&wave.greed));
         let loads = client.call("storing large keys", |connection| {
             for keyspace in KEYSPACES.into_iter().filter(|_| flushes) {
                 store(keyspace, &[cmd("FLUSHDB")], connection)?;
@@ -139,14 +139,14 @@ impl Workload for Greedy {
             if !self.switch.load(Ordering::SeqCst) {
                 crowd = None;
             } else if let Some(loads) = loads.take() {
-                crowd = Some(Crowd::connect(loads, client.doors()));
+                crowd = Some(Crowd::connect(loads, client.listeners()));
             }
             crowd.as_ref().map_or_else(|| pause(SLICE), |crowd| crowd.run_for(SLICE));
             Ok(())
         });
     }
 
-    fn verdict(&mut self, _judges: &mut [Client<'_>]) -> Answer {
+    fn verdict(&mut self, _judges: &mut [Client<'_>]) -> Reply {
         Ok(())
     }
 }
@@ -155,7 +155,7 @@ impl Workload for Greedy {
 fn store(keyspace: u8, commands: &[Cmd], connection: &mut Connection) -> RedisResult<()> {
     cmd("SELECT").arg(keyspace).exec(connection)?;
     commands.iter().try_for_each(|command| {
-        retry(PATIENCE, || match command.exec(connection) {
+        retry(TIMEOUT, || match command.exec(connection) {
             Err(error) if matches!(error.code(), Some("OOM" | "BUSYGROUP")) => Ok(()),
             Err(error) if error.to_string().contains("eventual keyspace") => Ok(()),
             outcome => outcome,
@@ -165,10 +165,10 @@ fn store(keyspace: u8, commands: &[Cmd], connection: &mut Connection) -> RedisRe
 
 /// Whether the node of a client leads the large keys. In cluster mode, the others redirect.
 fn leads(client: &Client<'_>) -> bool {
-    let url = format!("redis://{}/2", client.doors().cluster_mode);
+    let url = format!("redis://{}/2", client.listeners().cluster_mode);
     connect(&url).and_then(|mut it| cmd("EXISTS").arg("{a}").query::<Value>(&mut it)).is_ok()
 }
 
-pub(crate) fn pick<T: Copy>(choices: &[T], chance: &mut Chance) -> T {
-    choices[chance.up_to(choices.len() as u64 - 1) as usize]
+pub(crate) fn pick<T: Copy>(choices: &[T], rng: &mut Rng) -> T {
+    choices[rng.up_to(choices.len() as u64 - 1) as usize]
 }
