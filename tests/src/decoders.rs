@@ -81,7 +81,7 @@ pub const DECODERS: [Decoder; 32] = [
     ("json_paths", json_paths, json::path_samples),
     ("search", search, search::samples),
     ("partial_rows", partial_rows, search::partial_samples),
-    ("answers", replies, texts::replies_samples),
+    ("replies", replies, texts::replies_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),
     ("stories", stories, texts::stories_samples),

@@ -187,7 +187,7 @@ fn structs_in_scripts() {
 
 #[test]
 fn replies_of_nodes() {
-    check("answers");
+    check("replies");
 }
 
 #[test]
