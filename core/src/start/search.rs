@@ -279,13 +279,13 @@ impl Search {
             let names_listed = caller.heard_at.is_some_and(|at| listed.contains(&at));
             self.config.may_survive(caller) && names_listed
         };
-        let all_reply = self.silent(peers).is_empty();
+        let all_have_replied = self.silent(peers).is_empty();
         self.foreign.clear();
         for reply in replies.iter().filter(|it| it.is_of_caller()) {
             let at = reply.first_address().expect("a caller is asked at its address");
             if reply.greetings().any(may_be_own) {
                 self.callers.insert(at, now);
-            } else if all_reply {
+            } else if all_have_replied {
                 self.foreign.insert(at);
             }
         }

@@ -74,7 +74,7 @@ fn config_setshared_says_what_it_takes() {
 }
 
 #[test]
-fn both_prompts_reply_help() {
+fn both_prompts_reply_to_help() {
     let cluster = Cluster::start(1, &[]);
     let port = cluster.address(0).port().to_string();
     let lines = cluster.lines_address(0).to_string();

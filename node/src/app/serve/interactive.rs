@@ -6,7 +6,7 @@ use driftless::NodeError;
 use driftless::settings::{EventualKeyspaces, Flags, Settings};
 use driftless_core::placement::KeyspaceSet;
 
-/// Asks until the replies fit together. An empty reply keeps the value in brackets.
+/// Asks until the answers fit together. An empty answer keeps the value in brackets.
 pub(crate) fn ask(
     flags: Flags,
     input: &mut impl BufRead,
@@ -33,7 +33,7 @@ pub(crate) fn ask(
 }
 
 /// Asks a person whether keyspace 0 is eventual, unless that is set or makes no difference.
-/// Scripts that pipe their replies expect three questions, so they do not get this one.
+/// Scripts that pipe their answers expect three questions, so they do not get this one.
 pub(crate) fn ask_for_kind(
     flags: Flags,
     input: &mut impl BufRead,
@@ -49,7 +49,7 @@ pub(crate) fn ask_for_kind(
     )?;
     loop {
         let question = "Keep keys writable with a single copy? [y/N]";
-        match reply(question, "single copy", input, output)?.to_lowercase().as_str() {
+        match answer(question, "single copy", input, output)?.to_lowercase().as_str() {
             "" | "n" | "no" => return Ok(flags),
             "y" | "yes" => {
                 return Ok(Flags { eventual: Some(EventualKeyspaces(KeyspaceSet(1))), ..flags });
@@ -69,7 +69,7 @@ fn number(
     output: &mut impl Write,
 ) -> io::Result<u32> {
     loop {
-        match reply(&format!("{what} [{usual}]"), &what.to_lowercase(), input, output)?.as_str() {
+        match answer(&format!("{what} [{usual}]"), &what.to_lowercase(), input, output)?.as_str() {
             "" => return Ok(usual),
             text => match text.parse() {
                 Ok(number) => return Ok(number),
@@ -79,7 +79,7 @@ fn number(
     }
 }
 
-fn reply(
+fn answer(
     question: &str,
     topic: &str,
     input: &mut impl BufRead,
@@ -99,15 +99,15 @@ fn reply(
 mod tests {
     use super::*;
 
-    fn replied(lines: &str) -> (io::Result<Flags>, String) {
+    fn answered(lines: &str) -> (io::Result<Flags>, String) {
         let mut said = Vec::new();
         let flags = ask(Flags::default(), &mut lines.as_bytes(), &mut said);
         (flags, String::from_utf8(said).unwrap())
     }
 
     #[test]
-    fn replies_become_settings() {
-        let (flags, said) = replied("2\n5\n\n");
+    fn answers_become_settings() {
+        let (flags, said) = answered("2\n5\n\n");
         let flags = flags.unwrap();
         let told = (flags.node_num, flags.total_nodes, flags.replication_factor);
         assert_eq!(told, (Some(2), Some(5), Some(3)));
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn wrong_replies_are_explained_and_asked_again() {
-        let (flags, said) = replied("one\n1\n2\n3\n1\n2\n2\n");
+        let (flags, said) = answered("one\n1\n2\n3\n1\n2\n2\n");
         assert_eq!(flags.unwrap().replication_factor, Some(2));
         assert!(said.contains("\"one\" is not a number"), "{said}");
         assert!(said.contains("replication-factor: 3 copies do not fit on 2 nodes"), "{said}");
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn an_input_that_ends_is_an_error() {
-        let (flags, _) = replied("1\n");
+        let (flags, _) = answered("1\n");
         assert!(flags.unwrap_err().to_string().contains("total nodes"));
     }
 }
