@@ -166,7 +166,7 @@ pub enum Reads {
 /// * If processes die, even all at once, no acknowledged write is lost.
 /// * The first entry of a term is synced before it is committed, and with it all entries before. So
 ///   writes that survived a power loss and were read afterwards also survive the next one.
-/// * Terms, votes, snapshot records and the number of the life are synced before anything depends
+/// * Terms, votes, snapshot records and the number of the boot are synced before anything depends
 ///   on them. So a power loss never causes two leaders in one term, and recovery never mistakes it
 ///   for damage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The messages about the clients of other nodes. They need the level of release 0.7.
 //!
-//! The body is `verb u8 | life u64 | serial u64 | number u64 | value u64 | bytes`.
+//! The body is `verb u8 | boot u64 | serial u64 | number u64 | value u64 | bytes`.
 
 use alloc::vec::Vec;
 

@@ -1,6 +1,6 @@
 //! The messages about the delivery of those in channels. They need the level of release 0.8.
 //!
-//! The body is `verb u8 | life u64 | number u64`.
+//! The body is `verb u8 | boot u64 | number u64`.
 
 use alloc::vec::Vec;
 

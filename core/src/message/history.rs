@@ -21,7 +21,7 @@ pub(crate) struct HistoryReport<'a> {
     pub(crate) asks: bool,
     /// The sender has refused a leader that lacks a committed entry.
     pub(crate) is_witness: bool,
-    /// The disk of the sender has missed a life of its node, and is not repaired yet.
+    /// The disk of the sender has missed a boot of its node, and is not repaired yet.
     pub(crate) is_old_copy: bool,
     /// See [`crate::lineage::Lineage::put`].
     pub(crate) lineage: &'a [u8],

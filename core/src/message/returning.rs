@@ -1,6 +1,6 @@
 //! The messages of a disk that returns after a substitute. They need the level of release 0.7.
 //!
-//! A question is `partition u32 | life u64 | previous u64`. A reply goes on with
+//! A question is `partition u32 | boot u64 | previous u64`. A reply goes on with
 //! `term u64 | commit u64 | last | is known u8 | none after`, where both entries are
 //! `term u64 | index u64`.
 

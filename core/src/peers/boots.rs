@@ -1,4 +1,4 @@
-//! Which lives of a node may have made promises that no log shows.
+//! Which boots of a node may have made promises that no log shows.
 //!
 //! A boot on an empty disk votes only after a repair, and each repair leaves an entry in the logs
 //! of other voters. Such a boot is a *substitute*. Any other boot is *trusted*: it may have voted
@@ -193,7 +193,7 @@ impl OwnBoots {
         report: Option<BootsReport>,
     ) -> Option<Missed> {
         let is_outlived = latest != own && latest.number() >= own.number();
-        // The number of `own` is that of a segment, so it may lie far above the missed lives.
+        // The number of `own` is that of a segment, so it may lie far above the missed boots.
         let oldest = self.earlier.first().copied().unwrap_or(self.previous);
         let lacks = |boot: Boot| {
             let mut own_boots = self.earlier.iter().chain(&self.ended).chain([&Boot(0), &own]);

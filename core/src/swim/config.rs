@@ -24,7 +24,7 @@ pub struct ClusterConfig {
     pub about: Vec<u8>,
     /// Addresses of nodes through which to join. This node's own address is ignored.
     pub seeds: Vec<SocketAddr>,
-    /// The first incarnation: larger than in any earlier life, and below 2^62. The driver uses its
+    /// The first incarnation: larger than in any earlier boot, and below 2^62. The driver uses its
     /// clock.
     pub incarnation: u64,
     /// Timeouts and counts.

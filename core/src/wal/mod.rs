@@ -67,10 +67,10 @@ pub struct Identity {
     pub engines: u8,
 }
 
-/// Parameters of a new life.
+/// Parameters of a new boot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Beginning {
-    /// Distinguishes this life from one with the same number whose disk was lost.
+    /// Distinguishes this boot from one with the same number whose disk was lost.
     pub salt: u32,
     /// Whether other nodes hold copies. If so, an empty disk may be a new or a lost one. All
     /// partitions are damaged until the other nodes have answered.
@@ -84,7 +84,7 @@ pub struct Beginning {
 /// Something that a sync made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durable {
-    /// The first record of this life. From now on, messages may carry the number of the life.
+    /// The first record of this boot. From now on, messages may carry the number of the boot.
     Begun,
     /// A partition's entries up to this one; contiguous entries are reported together. The log may
     /// have replaced the entry since, so compare `record`.
@@ -186,7 +186,7 @@ pub struct Recovered {
     /// Events for the trace.
     pub events: Vec<Event>,
     /// Whether partitions that are missing in `partitions` may have lost promises. Synced bytes
-    /// were unreadable then, in this life or an earlier one. These partitions are damaged until
+    /// were unreadable then, in this boot or an earlier one. These partitions are damaged until
     /// [`Wal::repaired`].
     pub damaged: bool,
 }

@@ -65,7 +65,7 @@ impl Clients<'_> {
             && self.replicas_of(id).any(|replica| !self.has_served((replica, node), id, since))
     }
 
-    /// Whether the engine of a node for a partition has begun another life since then.
+    /// Whether the engine of a node for a partition has begun another boot since then.
     pub(super) fn has_begun_boot(&self, node: usize, id: PartitionId, since: Time) -> bool {
         let place = (node, self.machines.engine_of(id));
         self.connections.readiness.of(place, self.machines).is_some_and(|it| it.born >= since)

@@ -115,7 +115,7 @@ crate::coverage::tally::counted! {
         RepairAmidChanges,
         /// An eventual replica was amid a long change, or has lost its disk.
         ReplicaUnseen,
-        /// A final test of blocked clients was too slow, or met an election or a new life.
+        /// A final test of blocked clients was too slow, or met an election or a new boot.
         HandoverDisturbed,
         /// The client of a final check has lost its connection, or got no usable reply.
         FinalProbeFailed,

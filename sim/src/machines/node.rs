@@ -50,7 +50,7 @@ pub(crate) struct Node {
     pub(crate) abandoned: bool,
     /// Whether bytes that it had acknowledged were damaged and not repaired yet.
     pub(crate) damaged: bool,
-    /// Whether that has ever happened. Then logs may know later lives of it than its disk does.
+    /// Whether that has ever happened. Then logs may know later boots of it than its disk does.
     pub(crate) has_lost_disk: bool,
     /// Whether acknowledged bytes may be gone without a trace in its files.
     pub(crate) has_hidden_loss: bool,

@@ -377,7 +377,7 @@ impl World {
                     }
                 }
                 Event::Forgot { .. } | Event::Outlived { .. } => {
-                    // A disk that has returned passes for repaired until it hears of a later life.
+                    // A disk that has returned passes for repaired until it hears of a later boot.
                     self.machines.nodes[node].damaged |= self.machines.nodes[node].has_lost_disk;
                     self.workloads.queues.popped.replies_dropped();
                 }

@@ -35,7 +35,7 @@ impl Partition {
         self.replica.as_mut().is_some_and(|it| it.peer_heard(context)) || self.has_commands()
     }
 
-    /// A node has begun a new life.
+    /// A node has begun a new boot.
     pub(in crate::engine) fn peer_restarted(
         &mut self,
         node: NodeId,
@@ -118,7 +118,7 @@ impl Partition {
         self.with_replica(context, Replica::disk_stalled)
     }
 
-    /// The disk has forgotten a later life. `others` says whether other copies may exist.
+    /// The disk has forgotten a later boot. `others` says whether other copies may exist.
     pub(in crate::engine) fn disk_forgot(
         &mut self,
         missed: Missed,
@@ -146,8 +146,8 @@ impl Partition {
         self.replica.as_mut().is_some_and(|replica| replica.on_heartbeat(context))
     }
 
-    /// The node begins another life. Forwarded commands bear numbers of the one that ends. Nothing
-    /// may leave before that life is durable, so the partition has nothing to finish yet.
+    /// The node begins another boot. Forwarded commands bear numbers of the one that ends. Nothing
+    /// may leave before that boot is durable, so the partition has nothing to finish yet.
     pub(in crate::engine) fn rise(&mut self, context: &mut Context<'_>) -> bool {
         self.outbox.lose_all(self.id, context);
         self.eventual.iter_mut().for_each(|eventual| eventual.rise(context));

@@ -31,7 +31,7 @@ pub(super) fn store(context: &mut Context<'_>) {
     }
 }
 
-/// The other disk may have had lives after the `known` one, which only lost disks have heard. The
+/// The other disk may have had boots after the `known` one, which only lost disks have heard. The
 /// coming repair covers their promises, so they must count as earlier than the next boot here. The
 /// step shrinks with the numbers that are left, so these last for 700,000 replaced disks.
 fn above_unheard(known: Boot) -> Boot {

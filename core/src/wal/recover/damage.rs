@@ -28,7 +28,7 @@ impl WalRecovery {
                 self.found_holes.push(Hole { segment, from: 0, to });
             }
         }
-        // A life may not find all known holes: the header that lists a hole may itself be in a
+        // A boot may not find all known holes: the header that lists a hole may itself be in a
         // hole.
         let known = &mut self.known.holes;
         let listed = self.listed_holes.iter().filter(|hole| !hole.is_within(known)).copied();

@@ -45,7 +45,7 @@ fn an_unreadable_end_is_damage_and_everything_before_it_stays() {
     bench.restart();
     assert!(bench.is_damaged(1));
     assert_eq!(bench.indexes(1), [1, 2, 3]);
-    // This life continues without the end, so it stays out although it is readable again.
+    // This boot continues without the end, so it stays out although it is readable again.
     bench.settle();
     bench.wal.repaired(PartitionId(1));
     bench.settle();

@@ -210,7 +210,7 @@ impl Secure {
         if self.tls { self.rules(host).map(drop) } else { Ok(()) }
     }
 
-    /// Connects to the first address of `host` that answers. `patience` limits each read and write.
+    /// Connects to the first address of `host` that answers. `timeout` limits each read and write.
     pub(crate) fn connect(&self, host: &str, port: u16, timeout: Duration) -> io::Result<Link> {
         let stream = dial(host, port, timeout)?;
         if !self.tls {

@@ -1,4 +1,4 @@
-//! **`AppliedMonotonic`**: within one life of a process, a replica's commit index, applied index
+//! **`AppliedMonotonic`**: within one boot of a process, a replica's commit index, applied index
 //! and log time never go back. Also, before <= applied <= commit <= last and durable <= last.
 //!
 //! Ongaro's thesis, figure 3.1: commit index and last applied index increase monotonically. The

@@ -33,7 +33,7 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
             )
         });
     }
-    // A disk that has missed a life of its node cannot know that this life has promised nothing.
+    // A disk that has missed a boot of its node cannot know that this boot has promised nothing.
     let is_old_copy = |it: &Replica| it.log_times.is_earlier_disk && it.state.damaged;
     let intact = partition.nodes_where(|it| !it.disk_damaged && !is_old_copy(it));
     if partition.voters_of(&change.new.state).is_quorum(intact) && !change.old.damaged {

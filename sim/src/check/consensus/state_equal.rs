@@ -5,7 +5,7 @@
 //! Computing Surveys 1990), section 2: the same commands in the same order give the same state.
 //! Whenever two replicas end a turn at the same applied index, their 128-bit digests and log times
 //! are compared. `RecoveryEqual` is the same check for a replica that is still applying what its
-//! earlier life had applied. The digest may not change while the applied index stays the same.
+//! earlier boot had applied. The digest may not change while the applied index stays the same.
 //!
 //! Finds: `LastChunkLeftOut` (`RecoveryEqual`), `ExpireByOwnClock`, `RetryNotDeduplicated`
 //! (deduplication state missing from a snapshot), `SnapshotDropsNewer`, `SnapshotBeforeDurable`,

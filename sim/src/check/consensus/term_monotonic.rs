@@ -1,7 +1,7 @@
 //! **`TermMonotonic`**: a replica's term never goes back, and it votes at most once in a term.
 //!
 //! Ongaro's thesis, section 3.4 (current term and vote are persistent state) and figure 3.1. Within
-//! a life, the check compares consecutive turns. After a restart, the term and vote known to be
+//! a boot, the check compares consecutive turns. After a restart, the term and vote known to be
 //! durable must be there again: see `PromiseIsDurable`.
 //!
 //! Finds: `StepDownClearsVote`, and `TermNotDurable` once a leader restarts, or a voter whose

@@ -71,7 +71,7 @@ pub(crate) enum Seen {
     /// It has waited for an eventual replica elsewhere, and one was down, slow or cut off from its
     /// node.
     ForwardLost,
-    /// Its node has begun another life, which voids the dots and attempts of eventual writes.
+    /// Its node has begun another boot, which voids the dots and attempts of eventual writes.
     NewBoot,
     /// It is a write, or one of its connection was in flight with it.
     Write,

@@ -2,7 +2,7 @@
 //! forwarded.
 //!
 //! Ongaro's thesis, section 6.3 (sessions and serial numbers). Here a forwarded write carries its
-//! node, life and sequence number. Two checks need no search. A value built by APPEND shows each
+//! node, boot and sequence number. Two checks need no search. A value built by APPEND shows each
 //! token once, in the order of the log. A counter that is only incremented never exceeds the sum of
 //! all increments sent.
 //!

@@ -76,7 +76,7 @@ impl Popped {
         self.in_doubt += 1;
     }
 
-    /// A partition has ended, or a node has begun a new life because its disk was behind.
+    /// A partition has ended, or a node has begun a new boot because its disk was behind.
     pub(crate) fn replies_dropped(&mut self) {
         self.may_lack_replies = true;
     }

@@ -42,7 +42,7 @@ pub(in crate::world) fn mount_late(world: &mut World) {
     // Operators try a restart, before they look at the volume.
     for _ in 0..=rng.up_to(1) {
         start_one_by_one(world, &late, rng);
-        // A life that no node has heard may have been one on the real disk.
+        // A boot that no node has heard may have been one on the real disk.
         let heard_within = 3 * world.options.timing.heartbeat_every.0;
         world.run_until(world.machines.now + heard_within + rng.up_to(LATE_BY));
         for &node in &late {

@@ -10,7 +10,7 @@ use crate::world::process::Stop;
 /// The longest wait until all nodes hold good copies.
 const RECOVERS: Time = 5 * SECOND;
 
-/// Restores that copy. Consensus replicas are safe only if the other nodes know a later life of
+/// Restores that copy. Consensus replicas are safe only if the other nodes know a later boot of
 /// the node. So it restarts first, and they all run and hear it.
 pub(in crate::world) fn restore_disk(world: &mut World) {
     let Some(node) = world.effects.copied.filter(|_| world.options.phases.restores_disk) else {

@@ -46,7 +46,7 @@ fn wake_workers(world: &mut World, pusher: usize, node: usize) {
         waiting.iter().find(|client| waits_until_end(**client, &world.machines, &world.connections))
     };
     world.run_while(world.machines.now + 2 * SECOND, |world| forgotten(world).is_none());
-    // A node that begins a new life closes its connections, so the push may be lost.
+    // A node that begins a new boot closes its connections, so the push may be lost.
     let has_pushed = world.violation().is_none() && world.connection(pusher).is_some();
     if let Some(client) = forgotten(world)
         && !Excuse::FinalProbeFailed.count_if(!has_pushed)

@@ -2,7 +2,7 @@
 //!
 //! **Invariant: a backup that stops asking costs nothing for long.** A hold ends after
 //! [`EngineConfig::longest_hold`](crate::config::EngineConfig::longest_hold), and a shadow after
-//! [`KEPT_FOR`] patiences without a question.
+//! [`KEPT_FOR`] request timeouts without a question.
 
 mod outgoing;
 mod scan;
