@@ -1,5 +1,7 @@
 //! The client side of Redis's protocol: encodes commands and decodes answers.
 
+pub mod value;
+
 use std::io;
 
 use driftless_core::resp::{Value, decode};

@@ -24,8 +24,8 @@ pub use words::split;
 use crate::backup::marks::{HEADER, Note};
 use crate::backup::{gzip, invalid, resembles};
 use crate::indexes::Index;
-use crate::local_client::value;
 use crate::reply::Reply;
+use crate::reply::value;
 use crate::system::clock;
 use crate::unicode;
 

@@ -8,7 +8,6 @@
 
 mod commands;
 mod key_range;
-pub mod value;
 mod watch;
 
 use std::future::poll_fn;

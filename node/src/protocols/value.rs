@@ -8,9 +8,9 @@ use serde_json::{Map, Value, json};
 
 use super::{escape, text};
 use crate::bounds::Bounds;
-use crate::local_client::value::{Shape, elements, entries};
 use crate::local_client::{CommandError, Expiry, Session, unexpected};
 use crate::reply::Reply;
+use crate::reply::value::{Shape, elements, entries};
 use crate::unicode::as_text;
 
 /// Longest JSON of a collection.

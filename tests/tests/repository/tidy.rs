@@ -431,7 +431,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "core/src/store/mod.rs",
             "core/src/store/stream/",
             "node/client/src/route/",
-            "node/src/app/reader/",
+            "node/src/app/data/reader/",
             "node/src/app/stand_in/redis_server/directives.rs",
             "node/src/backup/script/stream.rs",
             "node/src/backup/stream_parts.rs",

@@ -18,8 +18,8 @@ use std::collections::VecDeque;
 use std::io;
 
 use driftless::backup::portable;
-use driftless::local_client::value::is_wrong_type;
 use driftless::reply::is_for_now;
+use driftless::reply::value::is_wrong_type;
 use driftless_core::command::types::ModuleType;
 use driftless_core::rdb::{MODULE, Payload, put_module_payload};
 

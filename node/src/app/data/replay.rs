@@ -194,7 +194,7 @@ pub(crate) fn check(args: &Args<'_>, max: usize) -> Result<&'static Spec, String
 
 /// The most bytes of a command that a node accepts. If it does not tell, those of a large node.
 pub(crate) fn request_limit(connection: &mut Connection) -> io::Result<usize> {
-    let pair = driftless::local_client::value::elements(connection.call(&[
+    let pair = driftless::reply::value::elements(connection.call(&[
         "CONFIG",
         "GET",
         "proto-max-bulk-len",

@@ -17,8 +17,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use driftless::backup::{Form, Format, Writer};
-use driftless::local_client::value::{Shape, elements, is_wrong_type};
 use driftless::reply;
+use driftless::reply::value::{Shape, elements, is_wrong_type};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::rdb::{self, HashField};
 use driftless_core::store::Type;

@@ -17,11 +17,11 @@ use serde_json::{Value, json};
 use super::excerpt::start_of;
 use super::problem::Problem;
 use super::{cluster, key, keyspace};
-use crate::local_client::value::{Shape, elements, entries};
 use crate::local_client::{CommandError, Session, unexpected};
 use crate::protocols::context::Context;
 use crate::protocols::session::Sessions;
 use crate::reply::Reply;
+use crate::reply::value::{Shape, elements, entries};
 
 /// Default and largest number of rows in a page.
 const ROWS: u64 = 100;

@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::spawn;
 
-use driftless::local_client::value::elements;
 use driftless::reply::Reply;
+use driftless::reply::value::elements;
 
 use super::follow::listen;
 use super::{Node, arrays};

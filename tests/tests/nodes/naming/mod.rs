@@ -12,8 +12,8 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
-use driftless::local_client::value::elements;
 use driftless::reply::Reply;
+use driftless::reply::value::elements;
 use driftless_tests::cluster::{Cluster, binary};
 
 /// How a run of the program has ended.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use driftless::local_client::value::elements;
+use driftless::reply::value::elements;
 
 use super::{PROBE, Server};
 use crate::app::connect::info::Info;

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use driftless::local_client::value::{Shape, elements};
+use driftless::reply::value::{Shape, elements};
 use driftless_core::rdb::{self, Form, HashField};
 use driftless_core::store::Type;
 

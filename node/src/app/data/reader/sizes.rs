@@ -2,7 +2,7 @@
 
 use std::io;
 
-use driftless::local_client::value::Shape;
+use driftless::reply::value::Shape;
 use driftless_core::store::Type;
 
 use super::{final_replies, is_error};

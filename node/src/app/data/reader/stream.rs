@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use driftless::local_client::value::entries;
+use driftless::reply::value::entries;
 use driftless_core::rdb::{
     Consumer, ConsumerGroup, Form, Payload, Pending, StreamId, StreamState, StreamWriter,
 };

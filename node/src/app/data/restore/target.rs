@@ -30,8 +30,7 @@ impl<'a> Target<'a> {
     pub(super) fn connect(access: Access<'a>, addresses: Vec<(&'a str, u16)>) -> io::Result<Self> {
         let clock = (WallTime(0), Instant::now());
         let mut target = Self { access, addresses, connection: None, clock };
-        let time =
-            driftless::local_client::value::elements(target.persist(0, |it| it.ask(&["TIME"]))?);
+        let time = driftless::reply::value::elements(target.persist(0, |it| it.ask(&["TIME"]))?);
         let part = |at: usize| number::<u64>(time.as_ref()?.get(at)?);
         let (seconds, micros) = part(0).zip(part(1)).ok_or_else(unexpected)?;
         target.clock = (WallTime(seconds * 1_000 + micros / 1_000), Instant::now());

@@ -6,7 +6,7 @@
 
 use std::io;
 
-use driftless::local_client::value::Shape;
+use driftless::reply::value::Shape;
 use driftless_core::store::Type;
 
 use super::{Connection, Entry, Reply, SENT_BYTES, TRIES, is_for_now, parts, refused, unexpected};

@@ -4,7 +4,7 @@
 use std::io;
 
 use driftless::backup::Writer;
-use driftless::local_client::value::elements;
+use driftless::reply::value::elements;
 use driftless_core::store::EVENTS;
 
 use super::{patiently, refused, unexpected};

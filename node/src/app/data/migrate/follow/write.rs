@@ -3,7 +3,7 @@
 use std::io;
 
 use driftless::indexes::Change;
-use driftless::local_client::value::is_wrong_type;
+use driftless::reply::value::is_wrong_type;
 use driftless_core::command;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::ids::KEYSPACES;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-use driftless::local_client::value::elements;
+use driftless::reply::value::elements;
 
 use crate::app::connect::resp::Words;
 use crate::app::connect::resp::{Connection, Reply, unexpected};
