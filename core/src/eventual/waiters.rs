@@ -135,7 +135,7 @@ impl Waiters {
                 let response = &batch.replies[response];
                 match (level, batch.is_reported.then_some(batch.last.sequence)) {
                     (Ack::Local | Ack::Reachable, _) => {
-                        context.reply_bytes_to(id, origin, response)
+                        context.reply_bytes_to(id, origin, response);
                     }
                     (_, None) => lose(id, origin, context),
                     (_, Some(sequence)) => {

@@ -394,7 +394,7 @@ impl Draft {
                 result.extend((!watched.holds(key, &self.keys, self.now)).then_some(1));
             }
             action => {
-                copies::make((action, key, detail), (&self.keys, applying), headroom, result)?
+                copies::make((action, key, detail), (&self.keys, applying), headroom, result)?;
             }
         }
         Ok(())

@@ -94,7 +94,7 @@ impl Clients {
             Memo::Audience(update) => audience::take_memo(from, update, context),
             Memo::ClientsLeft => self.router.notices.note_clients_left(from),
             Memo::Headroom(node, headroom) => {
-                context.peers.hear_of_headroom(node, headroom, context.now.mono)
+                context.peers.hear_of_headroom(node, headroom, context.now.mono);
             }
             Memo::UnderWay(bytes) => context.peers.headrooms.under_way.hear(from, bytes),
             Memo::AwaitsIndex(waits) => self.checks.index_loads.hear(from, waits, context),
