@@ -258,7 +258,7 @@ impl Events<'_> {
             }
             "hgetex" | "hpersist" => self.edit_changed("hpersist"),
             _ if write.replies_with(|it| *it == Expected::Integer(1)) => {
-                self.edit(key, &["hexpire"])
+                self.edit(key, &["hexpire"]);
             }
             _ => {}
         }
