@@ -11,3 +11,4 @@ pub(super) mod reader;
 pub(super) mod replay;
 pub(super) mod restore;
 pub(super) mod save;
+pub(super) mod values;

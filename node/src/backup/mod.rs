@@ -33,6 +33,8 @@ pub use parts::each_part;
 pub use portable::portable;
 pub use read::{Contents, Input, Place, Skipped, Target, User, Wanted, read, split};
 pub use script::is_stream;
+#[doc(hidden)]
+pub use spool::Spool;
 pub(crate) use spool::spool_in;
 pub use writer::{Form, Format, Writer};
 

@@ -58,6 +58,11 @@ pub trait Target {
         Ok(())
     }
 
+    /// Learns that the file is a backup or an RDB file. Unless it is part of an AOF, each value
+    /// begins with a DEL, SET or RESTORE of its key, and its commands follow each other.
+    #[doc(hidden)]
+    fn begin_values(&mut self) {}
+
     /// Learns that the next commands replay an AOF, or a further file of it with this name.
     fn begin_aof(&mut self, _file: Option<&str>) -> io::Result<()> {
         Ok(())
@@ -236,6 +241,7 @@ impl<'t> Reading<'t> {
             return Ok(());
         }
         if rdb::begins(&head) {
+            self.begin_values();
             return rdb::read(self, &mut file);
         }
         let (head, mut file) = peek(unicode::reader(file))?;
@@ -256,6 +262,12 @@ impl<'t> Reading<'t> {
     /// Tells the target something, if there is one.
     fn tell(&mut self, what: impl FnOnce(&mut dyn Target) -> io::Result<()>) -> io::Result<()> {
         self.target.as_mut().map_or(Ok(()), |target| what(&mut **target))
+    }
+
+    fn begin_values(&mut self) {
+        if let Some(target) = &mut self.target {
+            target.begin_values();
+        }
     }
 
     fn begin_aof(&mut self, file: Option<&str>) -> io::Result<()> {

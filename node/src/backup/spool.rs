@@ -28,7 +28,7 @@ pub(crate) fn spool_in(folder: &Path) {
 
 /// A sequence of bytes that grows at its end.
 #[derive(Debug, Default)]
-pub(super) struct Spool {
+pub struct Spool {
     /// The folder for the file, unless it is the usual one.
     folder: Option<PathBuf>,
     place: Place,
@@ -61,7 +61,8 @@ impl Spool {
         (self.stored == 0).then_some(&self.tail)
     }
 
-    pub(super) fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
+    /// Adds bytes at the end.
+    pub fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
         for chunk in bytes.chunks(MEMORY_BYTES) {
             if self.tail.len() + chunk.len() > MEMORY_BYTES {
                 self.store().map_err(|error| {
@@ -74,6 +75,11 @@ impl Spool {
             self.tail.extend_from_slice(chunk);
         }
         Ok(())
+    }
+
+    /// Reads all bytes.
+    pub fn all(&self) -> impl Read {
+        self.reader(0..self.len())
     }
 
     /// Reads some of the bytes.

@@ -1,8 +1,11 @@
 //! Undoing a flush with default settings: the files that stay, and `restore --last-flush`.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use driftless::system::clock;
@@ -12,6 +15,7 @@ use driftless_tests::http::{get, request};
 use driftless_tests::ring;
 use redis::{Commands as _, cmd, pipe};
 
+use crate::load::relay::relay;
 use crate::restore::{client, expect, run};
 
 /// Small segments, which snapshots soon replace.
@@ -156,7 +160,7 @@ fn the_record_of_an_undo_outlasts_crashes_and_the_node_that_got_the_flush() {
     cluster.kill(0);
     let port = cluster.address(2).port().to_string();
     let words = ["restore", "--last-flush", "--yes", "-p", &port];
-    let output = std::process::Command::new(binary()).args(words).output().unwrap();
+    let output = Command::new(binary()).args(words).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     (1..3).for_each(|at| cluster.kill(at));
     (0..2).for_each(|at| cluster.restart(at));
@@ -198,6 +202,37 @@ fn restored_keys_share_their_syncs_under_a_small_maxmemory() {
         let needed = syncs() - before;
         assert!((1..KEYS / 20).contains(&needed), "{needed} syncs with {partitions}");
     }
+}
+
+#[test]
+fn the_progress_of_an_undo_moves_with_each_transaction() {
+    let cluster = Cluster::start_steady(1, &["--maxmemory=32mb"]);
+    let pairs: Vec<_> = (0..1_001).map(|number| (number, "value")).collect();
+    cmd("MSET").arg(pairs).exec(&mut client(&cluster, 0)).unwrap();
+    send(&cluster, "FLUSHALL");
+    // The reply for the last key waits until the command has shown its progress.
+    let is_shown = Arc::new(OnceLock::new());
+    let (awaited, restores) = (Arc::clone(&is_shown), AtomicU64::new(0));
+    let port = relay(cluster.address(0), move |name, reply| {
+        if name == b"RESTORE" && restores.fetch_add(1, Ordering::SeqCst) == 1_000 {
+            awaited.wait();
+        }
+        Some(reply)
+    });
+    let mut undo = Command::new(binary());
+    undo.args(["restore", "--last-flush", "--yes", "-p", &port.to_string()]);
+    undo.arg(format!("--http-port={}", cluster.http_address(0).port()));
+    let mut undo = undo.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(undo.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let is_held = |line: &String| line.contains("restoring") && line.contains("for the cluster");
+    let has_moved = |line: &String| !line.starts_with("Progress: restoring, 0 B of ");
+    // On a slow machine, the first transaction may outlast a few lines.
+    let shown = lines.by_ref().filter(is_held).take(2).find(has_moved);
+    is_shown.set(()).unwrap();
+    let rest: Vec<_> = lines.collect();
+    assert!(undo.wait().unwrap().success(), "{rest:?}");
+    assert!(shown.is_some_and(|line| line.contains(" KiB of ")), "{rest:?}");
+    assert_eq!(cmd("DBSIZE").query(&mut client(&cluster, 0)), Ok(1_001));
 }
 
 #[test]

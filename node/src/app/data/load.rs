@@ -3,15 +3,17 @@
 //!
 //! One thread reads the file and sends commands, the other receives answers. So a slow server or a
 //! slow file causes no deadlock. At most a few megabytes of commands wait for their replies.
+//! The values of a backup or an RDB file take another way, through a [`writer`].
 
 pub(crate) mod admission;
 mod indexes;
-pub(crate) mod large;
 mod ring;
 pub(crate) mod rules;
 mod sender;
 mod tally;
 mod users;
+mod value;
+mod writer;
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -34,7 +36,6 @@ use crate::app::data::export::INCOMPLETE;
 use crate::app::data::migrate::checkpoint;
 use crate::app::shell::cli::{Cli, connect};
 use admission::Admission;
-use large::LargeKeys;
 use sender::{Sender, Window};
 use tally::Tally;
 
@@ -149,19 +150,18 @@ fn load(
         Sender::new(Arc::clone(&link), admission, tell, cli.clone(), Arc::clone(progress));
     let reader = std::thread::spawn(move || {
         let outcome = input.load(&mut sender, &|bytes| shown.advance(bytes));
-        (outcome, sender.finish())
+        let sent = sender.finish(outcome.is_ok());
+        (outcome, sent)
     });
     while let Some(window) = next_window(&told, &link, &mut replies, tally)? {
-        progress.wait_for("the server");
         tally.take(window, &mut replies)?;
-        progress.wait_for("the input");
     }
     // The thread has sent its last window, so it ends soon.
     let (contents, sent) =
         reader.join().map_err(|_| io::Error::other("the file could not be read"))?;
     progress.end();
     // The session of the file may end in any state, so what follows has a connection of its own.
-    let (Admission { postponed, indexes, .. }, large) = sent?;
+    let Admission { postponed, indexes, .. } = sent?;
     if let Some(postponed) = postponed.filter(|it| it.has_any()) {
         connect(cli).and_then(|mut it| postponed.restore(&mut it)).map_err(|error| {
             io::Error::other(format!("{error}; some TTLs are still postponed: load the AOF again"))
@@ -173,7 +173,7 @@ fn load(
         io::Error::other(format!("{error}{sent}"))
     })?;
     let Evicted { count: evicted, is_certain } = evictions.finish();
-    let fits = check_fit(cli, evicted, contents.keys.map(|_| large), tally);
+    let fits = check_fit(evicted);
     let lost_indexes = indexes.map_or(Ok(0), |indexes| indexes.create(cli, tally))?;
     losses.extend(lost_of(cli, &contents, lost_indexes));
     losses.extend((!is_certain).then(|| Evicted::DOUBT.to_owned()));
@@ -238,15 +238,8 @@ fn next_window(
     }
 }
 
-/// Fails if keys were evicted. `large` are the keys of a backup or an RDB file.
-fn check_fit(cli: &Cli, evicted: u64, large: Option<LargeKeys>, tally: &Tally) -> io::Result<()> {
-    if let Some(large) = large.filter(|_| evicted > 0 || tally.was_full) {
-        match connect(cli).and_then(|mut it| large.delete_partial(&mut it)) {
-            Ok(0) => (),
-            Ok(count) => eprintln!("Deleted keys that were loaded only in part: {count}"),
-            Err(error) => eprintln!("Warning: some keys may be loaded only in part: {error}"),
-        }
-    }
+/// Fails if keys were evicted.
+fn check_fit(evicted: u64) -> io::Result<()> {
     if evicted == 0 {
         return Ok(());
     }

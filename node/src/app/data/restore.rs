@@ -12,10 +12,8 @@
 
 mod goal;
 mod indexes;
-mod large;
 mod nodes;
 mod plan;
-mod small;
 mod spool;
 mod tally;
 mod target;
@@ -282,7 +280,7 @@ impl Restore {
         let mut done = Tally::new(self.list);
         let memory = target.persist(0, |it| it.info("memory"))?;
         let evictions = Evictions::begin(server, &memory);
-        let outcome = self.carry_out(plan, ring, target, &mut done);
+        let outcome = self.carry_out(plan, target, &mut done);
         let restored = done.count(Fate::Restored);
         let failed = done.count(Fate::Failed);
         done.show(&format!("{restored} of {count} keys are restored"));
@@ -389,13 +387,7 @@ impl Restore {
         Ok(())
     }
 
-    fn carry_out(
-        &self,
-        plan: Plan,
-        ring: &Ring,
-        target: &mut Target<'_>,
-        tally: &mut Tally,
-    ) -> io::Result<()> {
+    fn carry_out(&self, plan: Plan, target: &mut Target<'_>, tally: &mut Tally) -> io::Result<()> {
         let progress = Progress::new("restoring", Unit::Bytes(Some(plan.bytes())), "the cluster");
         plan.each_batch(|keys| {
             let now = target.now();
@@ -405,14 +397,13 @@ impl Restore {
                 tally.add(key, &Fate::Expired.into());
                 progress.advance(key.bytes());
             }
-            let (large, small): (Vec<_>, Vec<_>) = keys.into_iter().partition(large::is_large);
-            let outcomes = small::restore(target, &small, self.replace, &progress)?;
+            let (large, small): (Vec<_>, Vec<_>) = keys.into_iter().partition(target::is_large);
+            let outcomes = target.restore_small(&small, self.replace, &progress)?;
             for (key, outcome) in small.iter().zip(outcomes) {
                 tally.add(key, &outcome);
             }
             for key in &large {
-                let partitioning = ring.partitioning();
-                let outcome = large::restore(target, key, partitioning, self.replace, &progress)?;
+                let outcome = target.restore_large(key, self.replace, &progress)?;
                 tally.add(key, &outcome);
             }
             Ok(())

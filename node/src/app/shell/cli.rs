@@ -34,7 +34,7 @@ const MAX_SCANS: usize = 100;
 /// Names after which a completion stops searching.
 const MAX_NAMES: usize = 100;
 /// Time limit for a reply.
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// The defaults of flags.
 const RETRIES: u32 = 3;
 const RETRY_DELAY_MS: u64 = 500;

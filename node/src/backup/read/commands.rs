@@ -99,7 +99,10 @@ impl Commands<'_, '_> {
             }
             (Stage::Backup(_), What::Unfinished) => return Ok(false),
             (Stage::Backup(_), _) => return damaged("the backup is damaged here"),
-            (_, What::Command) if bytes == HEADER => self.stage = Stage::Backup(checksum(0, bytes)),
+            (_, What::Command) if bytes == HEADER => {
+                self.stage = Stage::Backup(checksum(0, bytes));
+                self.reading.begin_values();
+            }
             (_, What::Command) if cut.is_array && is_end_mark(words) => {
                 return damaged("the backup has an end mark, but its header is missing or damaged");
             }

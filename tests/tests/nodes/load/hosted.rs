@@ -112,7 +112,7 @@ impl Filter {
     }
 }
 
-fn call(mut node: &TcpStream, command: &[u8]) -> io::Result<Vec<u8>> {
+pub(super) fn call(mut node: &TcpStream, command: &[u8]) -> io::Result<Vec<u8>> {
     node.write_all(command)?;
     let mut reply = Vec::new();
     while Reply::parse(&reply)?.is_none() {
@@ -121,7 +121,7 @@ fn call(mut node: &TcpStream, command: &[u8]) -> io::Result<Vec<u8>> {
     Ok(reply)
 }
 
-fn receive(mut from: &TcpStream, arrived: &mut Vec<u8>) -> io::Result<()> {
+pub(super) fn receive(mut from: &TcpStream, arrived: &mut Vec<u8>) -> io::Result<()> {
     let mut bytes = vec![0; 1 << 16];
     let count = from.read(&mut bytes)?;
     arrived.extend_from_slice(&bytes[..count]);

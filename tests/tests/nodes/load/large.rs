@@ -95,6 +95,8 @@ fn large_values_of_each_type_come_back_from_each_kind_of_backup() {
         assert!(export.output().unwrap().status.success());
         files.push(file);
     }
+    // With this limit, the values above 512 KB are built as drafts.
+    node.0.set_arguments(0, &["--max-result-bytes=4194304"]);
     node.0.restart(0);
     for file in files {
         until("the node serves", || node.cli(&["flushall"]).1.then_some(()));

@@ -3,6 +3,7 @@
 //! Those that begin with `made-` were put together from the description of their format.
 
 mod aliases;
+mod atomic;
 mod cutover;
 mod follow;
 mod gentle;
@@ -11,6 +12,7 @@ mod indexes;
 pub(crate) mod json;
 mod large;
 mod later;
+pub(crate) mod relay;
 mod s3;
 mod whole;
 

@@ -47,6 +47,11 @@ impl Admission {
         self.request_bytes.is_some()
     }
 
+    /// The bytes of writes for one transaction.
+    pub(super) fn batch_bytes(&self) -> usize {
+        replay::batch_bytes(self.request_bytes.unwrap_or(usize::MAX))
+    }
+
     /// The command to send instead of this one, if it needs a change. Without words, none is sent.
     pub(crate) fn admit(&mut self, place: Place, words: &[&[u8]]) -> io::Result<Option<Words>> {
         self.adapt(place, words).map_err(|why| {

@@ -1,7 +1,8 @@
-//! Sends the commands of a file in windows.
+//! Sends the commands of a file in windows, and passes whole values to a [`Writer`].
 //!
 //! **Invariant: nothing follows a SELECT before the server has once accepted its keyspace.**
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::sync::mpsc::{self, SyncSender, channel};
@@ -12,11 +13,14 @@ use driftless::indexes::Index;
 use driftless::reply::put_command;
 
 use super::admission::Admission;
-use super::large::LargeKeys;
 use super::ring;
+use super::value::Value;
+use super::writer::{Destination, Kind, Writer};
 use crate::app::connect::secure::Link;
 use crate::app::data::progress::Progress;
-use crate::app::data::replay::borrowed;
+use crate::app::data::replay::{self, borrowed};
+use crate::app::data::values::Refusal;
+use crate::app::data::values::sparse::Bitmaps;
 use crate::app::shell::cli::{Cli, connect};
 
 /// Bytes of commands that are sent at a time.
@@ -26,7 +30,7 @@ const SHOWN_BYTES: usize = 100;
 /// The skipped keys that are named.
 const MAX_NAMED: u64 = 100;
 
-/// Commands that are sent together.
+/// Commands that are sent together, or the outcomes of values that were written together.
 #[derive(Debug, Default)]
 pub(super) struct Window {
     /// The file of an AOF that begins with this window.
@@ -34,6 +38,18 @@ pub(super) struct Window {
     pub(super) commands: Vec<Sent>,
     /// Gets a message if the load goes on after the replies.
     pub(super) replied: Option<mpsc::Sender<()>>,
+    /// The number of commands of the values that the server has taken.
+    pub(super) written: u64,
+    pub(super) refused: Vec<Refused>,
+}
+
+/// A value that the server has not taken.
+#[derive(Debug)]
+pub(super) struct Refused {
+    pub(super) place: Place,
+    pub(super) name: Vec<u8>,
+    pub(super) commands: u64,
+    pub(super) problem: Refusal,
 }
 
 /// A command whose reply is awaited.
@@ -71,9 +87,15 @@ pub(super) struct Sender {
     is_unsure: bool,
     is_in_transaction: bool,
     admission: Admission,
-    large: LargeKeys,
+    keyspace: u64,
     /// The eventual keyspaces, once they matter.
-    eventual: Option<String>,
+    eventual: OnceCell<Vec<u64>>,
+    bitmaps: Bitmaps,
+    /// Whether the commands on keys build whole values.
+    has_values: bool,
+    /// The value whose commands are coming.
+    value: Option<Value>,
+    writer: Writer,
     skipped_keys: u64,
 }
 
@@ -85,10 +107,12 @@ impl Sender {
         cli: Cli,
         progress: Arc<Progress>,
     ) -> Self {
+        let server = cli.nodes.current.clone();
         Self {
             link,
             admission,
-            large: LargeKeys::new(cli.keyspace),
+            keyspace: cli.keyspace.into(),
+            writer: Writer::start(server, windows.clone(), Arc::clone(&progress)),
             cli,
             progress,
             windows,
@@ -97,14 +121,43 @@ impl Sender {
             selected: BTreeSet::new(),
             is_unsure: false,
             is_in_transaction: false,
-            eventual: None,
+            eventual: OnceCell::new(),
+            bitmaps: Bitmaps::default(),
+            has_values: false,
+            value: None,
             skipped_keys: 0,
         }
     }
 
-    /// Sends the last window.
-    pub(super) fn finish(mut self) -> io::Result<(Admission, LargeKeys)> {
-        self.flush().map(|()| (self.admission, self.large))
+    /// Sends the rest. Unless the file `is_whole`, its last value may be cut, and is dropped.
+    pub(super) fn finish(mut self, is_whole: bool) -> io::Result<Admission> {
+        let ended = if is_whole { self.complete_value() } else { Ok(()) };
+        let flushed = self.flush();
+        self.writer.finish().and(ended).and(flushed).map(|()| self.admission)
+    }
+
+    fn complete_value(&mut self) -> io::Result<()> {
+        let Some(value) = self.value.take() else { return Ok(()) };
+        let kind = if !self.admission.is_for_node() {
+            Kind::Foreign
+        } else if self.is_eventual() {
+            Kind::Eventual
+        } else {
+            Kind::Consensus
+        };
+        self.writer.add(Destination { keyspace: self.keyspace, kind }, value)
+    }
+
+    fn is_eventual(&self) -> bool {
+        self.eventual.get_or_init(|| eventual_keyspaces(&self.cli)).contains(&self.keyspace)
+    }
+
+    /// Adds a command to the value that it builds, or else to the window.
+    fn pass_on(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
+        match &mut self.value {
+            Some(value) => value.add(words, self.admission.batch_bytes()),
+            None => self.send(place, words),
+        }
     }
 
     /// The window is announced before it is sent, so that the other thread receives answers
@@ -130,7 +183,7 @@ impl Sender {
             Role::Plain | Role::Wrong(_) => (),
         }
         let key = words.get(1).filter(|_| matches!(place, Place::Byte(_)));
-        let key = key.map(|key| key[..key.len().min(SHOWN_BYTES)].to_vec());
+        let key = key.map(|key| shown(key).to_vec());
         let is_discarded = role == Role::Discard;
         self.window.commands.push(Sent { place, key, role });
         if is_discarded {
@@ -155,17 +208,24 @@ impl Target for Sender {
         if words.is_empty() {
             return Ok(());
         }
-        let has_bitmaps = |keyspace: u64| {
-            let eventual = self.eventual.get_or_insert_with(|| {
-                let info = connect(&self.cli).and_then(|mut it| it.info("eventual"));
-                info.unwrap_or_default().remove("eventual_keyspaces").unwrap_or_default()
-            });
-            !eventual.split(',').any(|it| it.parse() == Ok(keyspace))
-        };
-        match self.large.take(words, has_bitmaps) {
-            Some(commands) => commands.iter().try_for_each(|it| self.send(place, &borrowed(it))),
-            None => self.send(place, words),
+        let begun = self.has_values.then(|| Value::begun_by(place, words)).flatten();
+        if begun.is_some() || !self.value.as_ref().is_some_and(|it| it.goes_on_with(words)) {
+            self.complete_value()?;
+            self.value = begun;
         }
+        self.keyspace = replay::selected(words).unwrap_or(self.keyspace);
+        let mut bitmaps = std::mem::take(&mut self.bitmaps);
+        let sparse = bitmaps.take(words, || !self.is_eventual());
+        self.bitmaps = bitmaps;
+        match sparse {
+            Some(commands) => commands.iter().try_for_each(|it| self.pass_on(place, &borrowed(it))),
+            None => self.pass_on(place, words),
+        }
+    }
+
+    fn begin_values(&mut self) {
+        // Later commands of an AOF build on the values of its base, so all keep their order.
+        self.has_values = self.admission.postponed.is_none();
     }
 
     fn wrong_line(&mut self, place: Place, problem: &str) -> io::Result<()> {
@@ -175,6 +235,7 @@ impl Target for Sender {
 
     fn begin_aof(&mut self, file: Option<&str>) -> io::Result<()> {
         self.admission.begin_aof(file)?;
+        self.has_values = false;
         if let Some(file) = file {
             self.flush()?;
             self.window.file = Some(file.to_owned());
@@ -195,6 +256,7 @@ impl Target for Sender {
         // A pipe was not checked before the load.
         ring::check_writable(&self.cli)?;
         ring::restore(&self.cli, &name, &value, &self.progress);
+        self.eventual.take();
         Ok(())
     }
 
@@ -214,6 +276,17 @@ impl Target for Sender {
     }
 }
 
+/// The start of a key, for an error.
+pub(super) fn shown(key: &[u8]) -> &[u8] {
+    &key[..key.len().min(SHOWN_BYTES)]
+}
+
+fn eventual_keyspaces(cli: &Cli) -> Vec<u64> {
+    let info = connect(cli).and_then(|mut it| it.info("eventual"));
+    let list = info.unwrap_or_default().remove("eventual_keyspaces").unwrap_or_default();
+    list.split(',').filter_map(|number| number.parse().ok()).collect()
+}
+
 fn role_of(name: &[u8]) -> Role {
     let roles = [
         ("SELECT", Role::Select),
@@ -225,7 +298,7 @@ fn role_of(name: &[u8]) -> Role {
     found.map_or(Role::Plain, |(_, role)| role)
 }
 
-/// The other thread has ended the load, and reports why.
-fn stopped() -> io::Error {
+/// Another thread has ended the load, and reports why.
+pub(super) fn stopped() -> io::Error {
     io::Error::other("the load has stopped")
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use driftless::backup::Place;
 
-use super::sender::{Role, Sent, Window};
+use super::sender::{Refused, Role, Sent, Window, shown};
 use crate::app::connect::resp::{Replies, Reply};
 use crate::app::data::progress::Progress;
 
@@ -20,8 +20,6 @@ pub(super) struct Tally {
     done: u64,
     failed: u64,
     shown: u64,
-    /// Whether a command was rejected for lack of memory or disk space.
-    pub(super) was_full: bool,
     /// The current file of an AOF.
     file: Option<String>,
     /// The commands of an open transaction. They count once it has ended.
@@ -31,12 +29,23 @@ pub(super) struct Tally {
 
 impl Tally {
     pub(super) fn new(progress: Arc<Progress>) -> Self {
-        Self { done: 0, failed: 0, shown: 0, was_full: false, file: None, queued: None, progress }
+        Self { done: 0, failed: 0, shown: 0, file: None, queued: None, progress }
     }
 
     /// Takes the replies to a window. An error ends the load.
     pub(super) fn take(&mut self, window: Window, replies: &mut Replies) -> io::Result<()> {
         self.file = window.file.or(self.file.take());
+        self.done += window.written;
+        for Refused { place, name, commands, problem } in window.refused {
+            // All its commands have failed, and one of them shows the error.
+            self.failed += commands - 1;
+            self.take_one(place, shown(&name), Reply::Error(problem))?;
+        }
+        // The writer says by itself what it waits for.
+        if window.commands.is_empty() {
+            return Ok(());
+        }
+        self.progress.wait_for("the server");
         for sent in window.commands {
             let reply = match &sent.role {
                 Role::Wrong(problem) => Reply::Error(problem.clone()),
@@ -44,13 +53,14 @@ impl Tally {
             };
             self.reply(sent, reply)?;
         }
+        self.progress.wait_for("the input");
         if let Some(replied) = window.replied {
             let _ = replied.send(());
         }
         Ok(())
     }
 
-    /// Counts the reply to a command for a user or a setting.
+    /// Counts the reply to a command for a user, a setting or a value.
     pub(super) fn take_one(&mut self, place: Place, name: &[u8], reply: Reply) -> io::Result<()> {
         self.count(&Sent { place, key: Some(name.to_vec()), role: Role::Plain }, reply)
     }
@@ -118,7 +128,6 @@ impl Tally {
         };
         self.failed += 1;
         self.shown += 1;
-        self.was_full |= problem.starts_with("OOM ");
         if self.shown <= MAX_SHOWN {
             let advice = if problem.ends_with("invalid bulk length") { TOO_LARGE } else { "" };
             self.progress.say(&format!("{}: {problem}{advice}", self.name(sent)));

@@ -1,40 +1,37 @@
-//! The cluster as a restore writes to it. Each step can be repeated, so a failure of a node only
-//! leads to the next one.
+//! The cluster as a restore writes to it.
 
+use std::cell::Cell;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use driftless::reply::is_for_now;
+use driftless::backup::each_part;
 use driftless_core::WallTime;
+use driftless_core::rdb::Form;
 
 use super::plan::OldKey;
+use super::tally::{Fate, Outcome};
 use crate::app::connect::http::Access;
-use crate::app::connect::resp::Words;
 use crate::app::connect::resp::{Connection, Reply, unexpected};
-use crate::app::data::replay::{number, owned};
-
-/// How long a step may go on failing.
-const GIVE_UP_AFTER: Duration = Duration::from_mins(1);
-const PAUSE: Duration = Duration::from_millis(100);
+use crate::app::data::progress::Progress;
+use crate::app::data::replay::{borrowed, number, owned};
+use crate::app::data::values::Session;
+use crate::app::data::values::large::{Emit, Large, Mode};
+use crate::app::data::values::small::{self, SHARED_BYTES, Small};
+use crate::app::data::values::sparse::{Bitmaps, saves_memory};
 
 pub(super) struct Target<'a> {
-    access: Access<'a>,
-    /// The first one is in use.
-    addresses: Vec<(&'a str, u16)>,
-    connection: Option<Connection>,
+    session: Session<'a>,
     /// The time of the cluster at some instant.
     clock: (WallTime, Instant),
 }
 
 impl<'a> Target<'a> {
     pub(super) fn connect(access: Access<'a>, addresses: Vec<(&'a str, u16)>) -> io::Result<Self> {
-        let clock = (WallTime(0), Instant::now());
-        let mut target = Self { access, addresses, connection: None, clock };
-        let time = driftless::reply::value::elements(target.persist(0, |it| it.ask(&["TIME"]))?);
+        let mut session = Session::new(access, addresses);
+        let time = driftless::reply::value::elements(session.persist(0, |it| it.ask(&["TIME"]))?);
         let part = |at: usize| number::<u64>(time.as_ref()?.get(at)?);
         let (seconds, micros) = part(0).zip(part(1)).ok_or_else(unexpected)?;
-        target.clock = (WallTime(seconds * 1_000 + micros / 1_000), Instant::now());
-        Ok(target)
+        Ok(Self { session, clock: (WallTime(seconds * 1_000 + micros / 1_000), Instant::now()) })
     }
 
     /// The time by which keys expire. The clock of this machine may differ.
@@ -42,79 +39,90 @@ impl<'a> Target<'a> {
         WallTime(self.clock.0.0 + self.clock.1.elapsed().as_millis() as u64)
     }
 
-    /// Whether each of some keys of one keyspace exists.
-    pub(super) fn exist(&mut self, keys: &[OldKey]) -> io::Result<Vec<bool>> {
-        let replies = self.run(&Vec::from_iter(keys), |key| owned(&[b"EXISTS", &key.name]))?;
-        let exists = |reply| match reply {
-            Reply::Integer(count) => Ok(count > 0),
-            Reply::Error(text) => Err(io::Error::other(text)),
-            _ => Err(unexpected()),
-        };
-        replies.into_iter().map(exists).collect()
-    }
-
     /// Repeats a step in a keyspace until it succeeds, or a node refuses it for good.
     pub(super) fn persist<T>(
         &mut self,
         keyspace: u8,
-        mut step: impl FnMut(&mut Connection) -> io::Result<T>,
+        step: impl FnMut(&mut Connection) -> io::Result<T>,
     ) -> io::Result<T> {
-        let mut failing_since = None;
-        loop {
-            let (host, port) = self.addresses[0];
-            let known = self.connection.take();
-            let attempt = known.map_or_else(|| self.access.connect(host, port), Ok);
-            let error = match attempt.and_then(|mut connection| {
-                connection.ask(&["SELECT", &keyspace.to_string()])?;
-                Ok((step(&mut connection)?, connection))
-            }) {
-                Ok((done, connection)) => {
-                    self.connection = Some(connection);
-                    return Ok(done);
-                }
-                Err(error) => error,
-            };
-            let since = *failing_since.get_or_insert_with(Instant::now);
-            if is_refusal(&error) || since.elapsed() > GIVE_UP_AFTER {
-                return Err(io::Error::new(error.kind(), format!("{host}:{port}: {error}")));
-            }
-            self.addresses.rotate_left(1);
-            std::thread::sleep(PAUSE);
-        }
+        self.session.persist(keyspace.into(), step)
     }
 
-    /// Sends one command for each key, until each has a reply that lasts.
-    pub(super) fn run(
-        &mut self,
-        keys: &[&OldKey],
-        command: impl Fn(&OldKey) -> Words,
-    ) -> io::Result<Vec<Reply>> {
+    /// Whether each of some keys of one keyspace exists.
+    pub(super) fn exist(&mut self, keys: &[OldKey]) -> io::Result<Vec<bool>> {
         let Some(first) = keys.first() else { return Ok(Vec::new()) };
-        let mut replies = vec![None; keys.len()];
-        self.persist(first.keyspace, |connection| {
-            let open: Vec<usize> = (0..keys.len()).filter(|at| replies[*at].is_none()).collect();
-            let mut places = open.iter();
-            let mut outcome = Ok(());
-            connection.call_each(open.iter().map(|at| command(keys[*at])), |reply| {
-                let at = places.next().expect("each command has one answer");
-                match reply {
-                    Reply::Error(text) if may_pass(&text) => outcome = Err(io::Error::other(text)),
-                    reply => replies[*at] = Some(reply),
+        let commands = || keys.iter().map(|key| [b"EXISTS", &key.name[..]]);
+        let counts = self.persist(first.keyspace, |connection| connection.ask_all(commands()))?;
+        Ok(counts.iter().map(|count| *count != Reply::Integer(0)).collect())
+    }
+
+    /// Creates some keys of one keyspace with a RESTORE each. Returns an outcome for each.
+    pub(super) fn restore_small(
+        &mut self,
+        keys: &[OldKey],
+        replaces: bool,
+        progress: &Progress,
+    ) -> io::Result<Vec<Outcome>> {
+        let Some(first) = keys.first() else { return Ok(Vec::new()) };
+        let value = |OldKey { name, payload, expires_at, .. }: &OldKey| {
+            let deadline = expires_at.unwrap_or(0).to_string();
+            let mut words = owned(&[b"RESTORE", name, deadline.as_bytes(), payload, b"ABSTTL"]);
+            words.extend(replaces.then(|| b"REPLACE".to_vec()));
+            Small { name: name.clone(), commands: vec![words] }
+        };
+        let values: Vec<_> = keys.iter().map(value).collect();
+        let settled = |at: usize| progress.advance(keys[at].bytes());
+        let keyspace = first.keyspace.into();
+        let outcomes = small::write(&mut self.session, keyspace, &values, true, &settled)?;
+        let outcomes = outcomes.into_iter().map(|outcome| match outcome {
+            Ok(()) => Fate::Restored.into(),
+            Err(error) if small::is_busy(&error) => Fate::Exists.into(),
+            Err(error) => Outcome::failed(error),
+        });
+        Ok(outcomes.collect())
+    }
+
+    /// Creates a key that [`is_large`].
+    pub(super) fn restore_large(
+        &mut self,
+        key: &OldKey,
+        replaces: bool,
+        progress: &Progress,
+    ) -> io::Result<Outcome> {
+        // The parts of a key may have more bytes than its payload, and may be sent twice.
+        let unreported = Cell::new(key.bytes());
+        let commands = |name: &[u8], emit: &mut Emit<'_>| {
+            let mut bitmaps = Bitmaps::default();
+            each_part(name, &key.payload, |part| {
+                let bytes: u64 = part.iter().map(|word| word.len() as u64).sum();
+                let bytes = bytes.min(unreported.get());
+                unreported.update(|rest| rest - bytes);
+                progress.advance(bytes);
+                match bitmaps.take(part, || true) {
+                    Some(sparse) => sparse.iter().try_for_each(|words| emit(&borrowed(words))),
+                    None => emit(part),
                 }
-                Ok(())
-            })?;
-            outcome
-        })?;
-        Ok(replies.into_iter().flatten().collect())
+            })
+        };
+        let large = Large {
+            keyspace: key.keyspace.into(),
+            name: &key.name,
+            expires_at: key.expires_at,
+            commands: &commands,
+        };
+        let mode = if replaces { Mode::Replace } else { Mode::Create };
+        let outcome = large.write(&mut self.session, mode)?;
+        progress.advance(unreported.get());
+        Ok(match outcome {
+            Ok(true) => Fate::Restored.into(),
+            Ok(false) => Fate::Exists.into(),
+            Err(error) => Outcome::failed(error),
+        })
     }
 }
 
-/// Whether a node has answered with an error that another attempt would get too.
-pub(super) fn is_refusal(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::Other && !may_pass(&error.to_string())
-}
-
-/// Whether another attempt may succeed after this error.
-pub(super) fn may_pass(error: &str) -> bool {
-    is_for_now(error) || error.starts_with("UNKNOWN")
+/// Whether a key is too large for one command, or is a bitmap that RESTORE would not keep sparse.
+pub(super) fn is_large(key: &OldKey) -> bool {
+    let is_string = key.payload.first() == Some(&Form::String.byte());
+    key.bytes() > SHARED_BYTES as u64 || is_string && saves_memory(&key.payload)
 }

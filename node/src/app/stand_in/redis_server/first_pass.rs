@@ -14,8 +14,8 @@ use driftless_core::offline::FirstKeys;
 use driftless_core::rdb::{Chunk, Form, HashField, Sink, Source};
 use driftless_core::time::WallTime;
 
-use crate::app::data::load::large::saves_memory;
 use crate::app::data::replay::{self, Postponed};
+use crate::app::data::values::sparse::saves_memory;
 
 /// A value with a larger string or element is left to the commands, which have the limits for that.
 const MAX_BYTES: usize = 512 << 10;

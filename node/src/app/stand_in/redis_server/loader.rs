@@ -19,13 +19,12 @@ use super::config::Config;
 use super::first_pass::{self, Taken};
 use super::host::connect;
 use super::redis_files::Source;
-use crate::app::connect::resp::Words;
-use crate::app::connect::resp::{Connection, Reply};
+use crate::app::connect::resp::{Connection, Reply, Words};
 use crate::app::data::indexes;
 use crate::app::data::load::admission::Admission;
-use crate::app::data::load::large::LargeKeys;
 use crate::app::data::migrate::is_transient;
 use crate::app::data::replay::{self, borrowed, owned};
+use crate::app::data::values::sparse::Bitmaps;
 
 /// Bytes of commands that are sent together.
 const BATCH_BYTES: usize = 1 << 20;
@@ -155,9 +154,9 @@ fn send(
     admission.postponed = taken.postponed;
     let skipped = config.optional("skip-index").into_iter().flat_map(|names| names.split(','));
     admission.skips.names = skipped.map(str::to_owned).collect();
-    let large = LargeKeys::new(0);
+    let bitmaps = Bitmaps::default();
     let mut loader =
-        Loader { connection, admission, large, taken, values: 0, batch: Vec::new(), bytes: 0 };
+        Loader { connection, admission, bitmaps, taken, values: 0, batch: Vec::new(), bytes: 0 };
     let progress = |read_bytes, all_bytes| node.note_progress(read_bytes, all_bytes);
     let progress = adding_up(&input, &progress);
     let contents = input.load(&mut loader, &progress)?;
@@ -187,7 +186,7 @@ fn check(contents: &Contents, config: &Config) -> io::Result<()> {
 struct Loader<'a> {
     connection: &'a mut Connection,
     admission: Admission,
-    large: LargeKeys,
+    bitmaps: Bitmaps,
     taken: Taken,
     /// The number of values that the files have had so far.
     values: u64,
@@ -217,7 +216,7 @@ impl Target for Loader<'_> {
         if words.is_empty() {
             return Ok(());
         }
-        for words in self.large.take(&borrowed(&words), |_| true).unwrap_or_else(|| vec![words]) {
+        for words in self.bitmaps.take(&borrowed(&words), || true).unwrap_or_else(|| vec![words]) {
             self.bytes += words.iter().map(|word| size_of_val(word) + word.len()).sum::<usize>();
             self.batch.push((place, words));
         }

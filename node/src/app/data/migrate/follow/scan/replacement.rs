@@ -1,20 +1,20 @@
 //! The commands that give a key of the target a new value.
 //!
 //! **Invariant: clients see the old value or the new one.** A large value grows under a temporary
-//! name. That name lies in the slot of its key, so the rename moves no data, and the next pass over
-//! the shard deletes what an interrupted copy has left.
+//! name. That name lies in the slot and the partition of its key, so the rename moves no data, and
+//! the next pass over the shard deletes what an interrupted copy has left.
 
 use std::io;
 
 use driftless::backup::each_part;
 use driftless_core::ids::KEYSPACES;
-use driftless_core::placement::slot_of;
 
 use crate::app::connect::resp::Words;
 use crate::app::data::migrate::checkpoint::{TEMPORARY, is_temporary};
 use crate::app::data::migrate::follow::target::Target;
 use crate::app::data::reader::Dump;
 use crate::app::data::replay::owned;
+use crate::app::data::values::large::name_beside;
 
 /// The largest value for one RESTORE.
 const WHOLE_BYTES: usize = 4 << 20;
@@ -37,7 +37,7 @@ pub(super) fn in_chunks(
     dump: &Dump,
     mut write: impl FnMut(Vec<Words>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let name = temporary_name(key);
+    let name = name_beside(TEMPORARY, key);
     each_part(&name, &dump.payload, |words| write(vec![owned(words)]))?;
     // If all fields of a hash have expired by now, there is nothing to rename.
     let mut last = vec![owned(&[b"DEL", key]), owned(&[b"RENAME", &name, key])];
@@ -61,11 +61,4 @@ pub(in crate::app::data::migrate::follow) fn delete_temporaries(
         }
     }
     Ok(())
-}
-
-/// Not every key can be put into a hash tag, so this searches for another tag of its slot.
-fn temporary_name(key: &[u8]) -> Vec<u8> {
-    let slot = slot_of(key);
-    let tag = (0..u32::MAX).find(|tag| slot_of(tag.to_string().as_bytes()) == slot);
-    format!("{TEMPORARY}{{{}}}", tag.expect("numbers reach every slot")).into_bytes()
 }
