@@ -260,7 +260,7 @@ impl Recovery {
             partitions.extend(replica.map(|replica| Partition::new(id, Some(replica))));
         }
         partitions.sort_by_key(|partition| partition.id);
-        found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && has_data(own));
+        found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && own.was_used());
         let mut follower = RingFollower::new(me, found.partitions);
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
@@ -283,17 +283,13 @@ fn own_replica(
         // majority, and a new one could not vote.
         // Nor would a new one know that damaged files still hold keys.
         let has_remains = ring.epoch() == Epoch(0) && own.hard_state.0 > Term(0);
-        return (holds || has_data(&own) || !own.damaged || has_remains).then_some(own);
+        return (holds || own.has_data() || !own.damaged || has_remains).then_some(own);
     }
     // A partition without any data may have lost all of it. If the log would not record that, the
     // engine creates the replica later.
     let new = ring.row(id).is_new() && ring.holds_alone(me, id);
     let unmarked = !found.damaged && !new;
     (holds && !unmarked).then(|| RecoveredPartition { damaged: found.damaged, ..<_>::default() })
-}
-
-fn has_data(own: &RecoveredPartition) -> bool {
-    own.snapshot.is_some() || !own.entries.is_empty()
 }
 
 fn assemble(

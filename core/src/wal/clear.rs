@@ -2,7 +2,7 @@
 
 use super::Durable;
 use super::partition::PartitionLog;
-use super::record::Record;
+use super::record::{Record, SnapshotFile};
 use super::writer::{Completion, Wal};
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, FileId};
@@ -27,16 +27,34 @@ impl Wal {
     /// Voids the entries, the snapshot and the vote of an idle partition. It counts as damaged from
     /// now on, because its promises are gone.
     pub fn clear(&mut self, partition: PartitionId, disk: &mut DiskBatch) {
+        let snapshot = self.partitions.get(&partition).and_then(|log| log.durable);
+        self.replace(partition, PartitionLog::new(true), snapshot, disk);
+    }
+
+    /// Voids the entries and the snapshot of an idle partition, as a recovery does if it cannot
+    /// read that snapshot. The term, the vote and the file stay.
+    pub(crate) fn drop_data(&mut self, partition: PartitionId, disk: &mut DiskBatch) {
+        let mut empty = PartitionLog::new(true);
+        empty.hard_state = self.partition(partition).hard_state;
+        self.replace(partition, empty, None, disk);
+    }
+
+    /// Replaces all that the log has of a partition. Once that is durable, it removes `snapshot`.
+    fn replace(
+        &mut self,
+        partition: PartitionId,
+        mut empty: PartitionLog,
+        snapshot: Option<SnapshotFile>,
+        disk: &mut DiskBatch,
+    ) {
         assert!(self.is_idle(partition), "the next replica must not get reports of this one");
         if self.open.contains_key(&partition) {
             self.abort_snapshot(partition, disk);
         }
         self.prepare_segment();
-        let mut empty = PartitionLog::new(true);
         empty.valid_from = self.end();
         let record = Record::Partition(empty.state(partition));
-        let before = self.partitions.insert(partition, empty);
-        let snapshot = before.and_then(|log| log.durable);
+        self.partitions.insert(partition, empty);
         self.put_twice(record, Completion::Cleared { partition, snapshot });
         // At the end of the turn, the second copy would undo the records of a new replica.
         self.copy();

@@ -262,3 +262,20 @@ pub struct RecoveredPartition {
     /// [`Wal::repaired`].
     pub damaged: bool,
 }
+
+impl RecoveredPartition {
+    /// Whether any of its data is readable.
+    pub(crate) fn has_data(&self) -> bool {
+        self.snapshot.is_some() || !self.entries.is_empty()
+    }
+
+    /// Whether a replica has used it. Its term shows that even if damage has left no data.
+    pub(crate) fn was_used(&self) -> bool {
+        self.has_data() || self.hard_state.0 > Term(0)
+    }
+
+    /// Whether salvage has skipped chunks of its snapshot.
+    pub(crate) fn has_lost_chunks(&self) -> bool {
+        self.snapshot.iter().flat_map(|(.., chunks)| chunks).any(Vec::is_empty)
+    }
+}

@@ -215,10 +215,9 @@ impl RingFollower {
         match &mut partition.replica {
             None if context.ring.holds(context.config.node, id) => {
                 if context.begun && context.wal.is_idle(id) {
-                    let alone = context.ring.holds_alone(context.config.node, id);
                     let left = self.leftovers.remove(&id);
-                    let replica = match left.filter(|copy| alone || is_readable(copy)) {
-                        Some(copy) => Replica::revive(id, &copy, context),
+                    let replica = match left.filter(RecoveredPartition::was_used) {
+                        Some(copy) => Replica::revive(id, copy, context),
                         None => Replica::create(id, partition.deleted_at, context),
                     };
                     self.former.hand_to(partition.replica.insert(replica));
@@ -271,14 +270,6 @@ impl RingFollower {
             message::send(&mut context.out.sends, node.0, &message);
         }
         reports
-    }
-}
-
-/// Whether a copy has keys, without holes in its snapshot. It may be the last one that has.
-fn is_readable(copy: &RecoveredPartition) -> bool {
-    match &copy.snapshot {
-        Some((.., chunks)) => !chunks.iter().any(Vec::is_empty),
-        None => !copy.entries.is_empty(),
     }
 }
 

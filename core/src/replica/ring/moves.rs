@@ -75,10 +75,17 @@ impl Replica {
     /// Makes a replica from the data on disk, after the engine has started without it.
     pub(crate) fn revive(
         id: PartitionId,
-        found: &RecoveredPartition,
+        mut found: RecoveredPartition,
         context: &mut Context<'_>,
     ) -> Self {
-        let mut replica = Self::recover(id, context.config, context.ring, found, context.now);
+        // Recovery has salvaged it, not knowing of other replicas. Half a snapshot would pass for a
+        // whole copy among those.
+        if found.has_lost_chunks() && !context.ring.holds_alone(context.config.node, id) {
+            context.wal.drop_data(id, &mut context.out.disk);
+            let hard_state = found.hard_state;
+            found = RecoveredPartition { hard_state, damaged: true, ..<_>::default() };
+        }
+        let mut replica = Self::recover(id, context.config, context.ring, &found, context.now);
         replica.base.raft.begin(&mut context.raft());
         // It has missed the ring, which may show that it is an old copy.
         replica.row_changed(context);
