@@ -89,6 +89,15 @@ impl PartitionLog {
         self.terms.push((index, term));
     }
 
+    /// Goes on behind lost entries, the last of which had this index and term. The earlier terms
+    /// stay, because a leader may still continue the log before the gap.
+    pub(super) fn skip_to(&mut self, index: Index, term: Term) {
+        assert!(index > self.last, "a gap has at least one entry");
+        self.last = index;
+        self.places = Places::default();
+        self.terms.push((index, term));
+    }
+
     /// Forgets the entries that the durable snapshot contains.
     pub(super) fn trim(&mut self) {
         let Some(snapshot) = self.durable else { return };

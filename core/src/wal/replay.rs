@@ -178,7 +178,7 @@ impl PartitionReplay {
         }
         for entry in &self.entries {
             if entry.index > log.last.next() {
-                log.restart(entry.index.previous(), entry.previous);
+                log.skip_to(entry.index.previous(), entry.previous);
             }
             let &Entry { position: at, term, index, bytes, .. } = entry;
             log.append(Placed { at, term, index, bytes });
