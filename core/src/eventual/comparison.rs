@@ -283,8 +283,8 @@ pub(super) struct Asked<'a> {
     pub(super) ask: &'a [u8],
 }
 
-/// The chunk that each node got last. Only repeated requests wait for an empty line. Otherwise long
-/// summaries could keep a line busy, and a comparison waiting, for ever.
+/// The chunk that each node got last. Only repeated requests wait for an empty link. Otherwise long
+/// summaries could keep a link busy, and a comparison waiting, for ever.
 #[derive(Debug, Default)]
 pub(super) struct SentDiffs {
     /// A hash of the request, and the time by which the chunk has arrived or is lost.
@@ -303,14 +303,14 @@ impl SentDiffs {
         let now = context.now.mono;
         let config = context.config;
         let max = config.limits.chunk_bytes;
-        let unsent = context.lines.unsent_replies(from);
+        let unsent = context.peers.unsent(from) + context.lines.unsent_replies(from);
         let is_source = |crdt: &&Crdt| crdt.actor() == source;
         let request = xxh3_64_with_seed(ask, comparison);
         let is_repeated = self.last.get(&from).is_some_and(|it| it.0 == request && now < it.1);
         let mut chunk = Vec::new();
         let reply = match crdt.filter(is_source) {
             None => Eventual::NoChunk { comparison, ever: true },
-            // A long chunk may still be on its way, and must not be sent once more.
+            // The chunk may still be on its way, and its copies would fill a slow link.
             Some(crdt)
                 if crdt.is_busy() || context.clogged(from) || is_repeated && unsent > max =>
             {
