@@ -344,18 +344,19 @@ fn window(way: Way, context: &Context<'_>) -> usize {
 }
 
 /// Whether so much waits for a node that its clients are not served. Large replies alone never get
-/// that far: they fill a window, and exceed it by one.
+/// that far: they fill a window, and exceed it by one. Long messages of anti-entropy do not count:
+/// short replies pass them, and they stop by themselves once the link is clogged.
 #[inline]
 pub(crate) fn is_swamped(node: NodeId, context: &Context<'_>) -> bool {
-    context.clogged(node) && {
-        let headroom = &context.sessions.headroom;
-        let limits = &context.config.limits;
-        let unsent = context.peers.unsent(node)
-            + context.lines.unsent_replies(node)
-            + context.out.sends.len(node.0);
-        !headroom.is_limited()
-            || unsent > limits.peer_bytes.min(headroom.portion() + limits.result_bytes)
+    let headroom = &context.sessions.headroom;
+    let limits = &context.config.limits;
+    let long = context.lines.unsent_replies(node) - context.lines.unsent_repairs(node);
+    let unsent = context.peers.unsent(node) + long + context.out.sends.len(node.0);
+    if unsent <= context.peer_bytes() {
+        return false;
     }
+    !headroom.is_limited()
+        || unsent > limits.peer_bytes.min(headroom.portion() + limits.result_bytes)
 }
 
 /// Lets a read wait for its turn.

@@ -31,6 +31,8 @@ struct Line {
     unsent: usize,
     /// Unsent bytes of commands.
     commands: usize,
+    /// Unsent bytes of anti-entropy.
+    repairs: usize,
     /// Counts the frames that were begun.
     number: u64,
     /// Bytes of the first frame that were sent.
@@ -47,6 +49,8 @@ struct Leaving {
     payload: Rope,
     /// Whether it is a command of this node.
     is_command: bool,
+    /// Whether it belongs to anti-entropy.
+    is_repair: bool,
     /// The batch of transactions whose results it has.
     results_of: Option<BatchId>,
 }
@@ -140,6 +144,12 @@ impl<'a> Message<'a> {
         Some(*batch)
     }
 
+    /// Whether it is a summary of an eventual replica, or part of a comparison.
+    fn is_repair(&self) -> bool {
+        use Eventual::{AskChunk, ChunkOfRange, Summary};
+        matches!(self, Self::Eventual(_, Summary(_) | AskChunk { .. } | ChunkOfRange { .. }))
+    }
+
     /// The length of that field, or 0.
     pub(crate) fn payload_len(mut self) -> usize {
         self.payload_mut().map_or(0, |payload| payload.len())
@@ -173,14 +183,16 @@ impl Leaving {
         put(&mut head, &message);
         let is_command =
             matches!(message, Message::Forward(_) | Message::Eventual(_, Eventual::Command(_)));
-        Self { head, is_command, results_of: message.results_of(), ..Self::default() }
+        let is_repair = message.is_repair();
+        Self { head, is_command, is_repair, results_of: message.results_of(), ..Self::default() }
     }
 
     fn sharing(message: &Message<'_>, payload: Rope) -> Self {
         let mut head = Vec::new();
         put(&mut head, message);
         finish_before(&mut head, &payload);
-        Self { head, payload, is_command: false, results_of: message.results_of() }
+        let is_repair = message.is_repair();
+        Self { head, payload, is_command: false, is_repair, results_of: message.results_of() }
     }
 
     /// The bytes that it holds.
@@ -226,6 +238,7 @@ impl Line {
         let length = frame.len();
         self.unsent += length;
         self.commands += if frame.is_command { length } else { 0 };
+        self.repairs += if frame.is_repair { length } else { 0 };
         self.frames.push_back(frame);
     }
 
@@ -269,6 +282,7 @@ impl Line {
             headroom = headroom.saturating_sub(bytes.len());
             self.unsent -= bytes.len();
             self.commands -= if frame.is_command { bytes.len() } else { 0 };
+            self.repairs -= if frame.is_repair { bytes.len() } else { 0 };
             self.sent += bytes.len();
             if last {
                 done.extend(self.frames.pop_front().map(|frame| frame.head));
@@ -343,6 +357,11 @@ impl Lines {
     pub(crate) fn unsent_replies(&self, node: NodeId) -> usize {
         let line = self.by_node.get(node.0 as usize);
         line.map_or(0, |line| line.unsent - line.commands)
+    }
+
+    /// The part of these bytes that belongs to anti-entropy.
+    pub(crate) fn unsent_repairs(&self, node: NodeId) -> usize {
+        self.by_node.get(node.0 as usize).map_or(0, |line| line.repairs)
     }
 
     /// For each node, the memory of these frames. A frame is freed only after its last fragment.
