@@ -31,6 +31,8 @@ jobs:
       # The power cuts and the test of the guide mount volumes, which needs root.
       - name: Run all checks that have no job of their own
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim planted
+        env:
+          DRIFTLESS_TEST_VOLUME: full
 
   clippy-and-rustdoc:
     runs-on: ubuntu-latest

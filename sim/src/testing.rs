@@ -8,7 +8,7 @@ use std::thread;
 
 pub use crate::coverage::calls::{called_on_this_thread, uncalled};
 
-/// The environment variable by which `.ci/run` asks for the `full` volume.
+/// The environment variable by which the workflow of GitHub asks for the `full` volume.
 pub const VOLUME: &str = "DRIFTLESS_TEST_VOLUME";
 
 /// Whether tests play their whole volume, such as further seeds and repetitions.
@@ -20,7 +20,7 @@ pub fn is_full_volume() -> bool {
     }
 }
 
-/// The size of a test. CI plays only the full one, so that must include all of the small one.
+/// The size of a test. GitHub plays only the full one, so that must include all of the small one.
 pub fn by_volume<T>(small: T, full: T) -> T {
     if is_full_volume() { full } else { small }
 }

@@ -114,7 +114,7 @@ impl Node {
             }
             let _ = closed.await;
         };
-        net::run_on_thread("listeners".to_owned(), serve)
+        net::run_on_thread("ports".to_owned(), serve)
             .map_err(NodeError::system("starting a thread"))?;
         Ok(open)
     }

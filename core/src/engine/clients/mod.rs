@@ -7,13 +7,12 @@
 //! * `multi`: MULTI, EXEC and WATCH.
 //! * `scripts`: the texts of scripts, on their way to a partition.
 //! * `pubsub`: subscriptions. `tracking`: invalidations for CLIENT TRACKING.
-//! * `users`: the engine's copy of the users, and logins.
 //! * `everywhere`: brings changes of the users, the settings and the pause to all nodes.
 //! * `memory`: keeps what clients hold within `maxmemory-clients`.
 //! * `server`: commands that concern a connection or the node, but no key.
 //! * `topology`: the cluster as CLUSTER, SENTINEL and ROLE show it.
-//! * `backup`: reads all keys as they were at one moment.
-//! * `reshard`: changes the number of partitions while clients work.
+//!
+//! [`Clients`] also owns the state of the engine's `users`, `backup` and `reshard`.
 
 pub(super) mod admit;
 pub(super) mod everywhere;
