@@ -277,5 +277,6 @@ fn ci_runs_the_readme_s_test_command() {
     assert!(readme.lines().any(|line| line == test), "the README says how to test");
     let ci = fs::read_to_string(root().join(".ci/run")).expect("there is a CI script");
     assert!(ci.lines().any(|line| line == format!("step {test}")), "CI runs exactly that");
-    assert!(ci.contains(&format!("\nexport {VOLUME}=full\n")), "CI plays the whole volume");
+    let workflow = fs::read_to_string(root().join(".github/workflows/ci.yml")).expect("it exists");
+    assert!(workflow.contains(&format!(" {VOLUME}: full\n")), "GitHub plays the whole volume");
 }
