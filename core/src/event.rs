@@ -169,6 +169,17 @@ pub struct Flush {
     pub address: String,
 }
 
+impl Event {
+    /// Whether it reports damage to a file that may hold data of a partition.
+    pub(crate) fn may_damage(&self, id: PartitionId) -> bool {
+        match *self {
+            Self::Damaged { file: FileId::Snapshot { partition, .. }, .. } => partition == id,
+            Self::Damaged { file: FileId::Segment(_), .. } => true,
+            _ => false,
+        }
+    }
+}
+
 /// An engine's request to raise the feature level of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rise {

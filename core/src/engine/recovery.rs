@@ -28,6 +28,7 @@ use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
 use crate::engine::users::users_copy::UsersCopy;
 use crate::engine::{Engine, Shared, eventual};
+use crate::event::Event;
 use crate::ids::{Boot, Epoch, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
@@ -187,8 +188,9 @@ impl Recovery {
     fn spare_shared_partitions(&mut self) {
         let Some(ring) = self.first_ring() else { return };
         self.salvages_all = false;
+        let me = self.config.node;
         for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
-            if !ring.votes_alone(self.config.node, id) {
+            if !ring.votes_alone(me, id) && !may_hold_alone(id, me, &ring) {
                 self.wal.spare(id);
             }
         }
@@ -233,6 +235,7 @@ impl Recovery {
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);
+        let mut leftovers = await_ring(&config, &ring, &mut found, &out.events)?;
         let mut partitions = eventual::recover(
             &ring,
             (&mut found, loaded.eventual),
@@ -240,7 +243,7 @@ impl Recovery {
             &mut out.events,
         )?;
         for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
-            if id.engine(config.engines) != config.engine {
+            if id.engine(config.engines) != config.engine || leftovers.contains_key(&id) {
                 continue;
             }
             let own = own_replica(id, config.node, &ring, &mut found);
@@ -261,13 +264,53 @@ impl Recovery {
         }
         partitions.sort_by_key(|partition| partition.id);
         found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && own.was_used());
-        let mut follower = RingFollower::new(me, found.partitions);
+        leftovers.append(&mut found.partitions);
+        let mut follower = RingFollower::new(me, leftovers);
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
         let config = EngineConfig { accept_loss: self.accepts_later_loss, ..config };
         Ok(assemble(config, (ring, follower, users), rng, partitions, wal, now))
     }
+}
+
+/// Takes the damaged replicas whose loss only a founded ring can judge out of `found`. Unless a
+/// loss is accepted, it fails if the start could drop the last copy of any keys.
+fn await_ring(
+    config: &EngineConfig,
+    ring: &Ring,
+    found: &mut Recovered,
+    events: &[Event],
+) -> Result<BTreeMap<PartitionId, RecoveredPartition>, WalError> {
+    let me = config.node;
+    if !config.accept_loss {
+        let mut only_copies = found.partitions.keys().filter(|id| may_hold_alone(**id, me, ring));
+        let lost = only_copies.rfind(|id| events.iter().any(|event| event.may_damage(**id)));
+        return lost.map_or(Ok(BTreeMap::new()), |id| Err(WalError::Lost(*id)));
+    }
+    let is_ring_file = |event: &Event| {
+        let Event::Damaged { file, .. } = event else { return false };
+        matches!(file, FileId::Snapshot { partition: PartitionId::RING_COPY, .. })
+    };
+    let has_lost_ring = ring.epoch() == Epoch(0) && events.iter().any(is_ring_file);
+    let waits = |id: PartitionId, own: &RecoveredPartition| {
+        // A deleted replica looks like one that has lost all, but must not lead term 1 again.
+        let is_blank = id != PartitionId::RING && !own.was_used() && own.beyond.is_empty();
+        let may_be_deleted = has_lost_ring && is_blank && ring.holds_alone(me, id);
+        may_be_deleted || may_hold_alone(id, me, ring)
+    };
+    Ok(found.partitions.extract_if(.., |id, own| own.damaged && waits(*id, own)).collect())
+}
+
+/// Whether a node without a founded ring has to assume that it has the only copy of a partition,
+/// which the ring of the founders does not show here.
+fn may_hold_alone(id: PartitionId, me: NodeId, ring: &Ring) -> bool {
+    let has_keys = id != PartitionId::RING && id <= PartitionId::MAX;
+    if ring.epoch() > Epoch(0) || !has_keys || ring.holds(me, id) {
+        return false;
+    }
+    let is_sole_founder = ring.holds_alone(me, PartitionId::RING);
+    is_sole_founder || ring.settings().factor == Some(1)
 }
 
 /// What the disk has of a replica; `None` if the engine starts without it.

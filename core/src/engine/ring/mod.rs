@@ -176,7 +176,9 @@ impl RingFollower {
         let ring = context.ring;
         let me = context.config.node;
         let is_known = |id| ring.has_dropped(id) || (ring.has(id) && !ring.is_eventual(id));
-        let useless = |id| is_known(id) && !ring.holds(me, id);
+        // The ring of the founders may not show the replicas of this node.
+        let is_founded = ring.epoch() > Epoch(0);
+        let useless = |id| is_founded && is_known(id) && !ring.holds(me, id);
         let idle = self.leftovers.extract_if(.., |id, _| useless(*id) && context.wal.is_idle(*id));
         for (id, _) in idle.collect::<Vec<_>>() {
             context.wal.clear(id, &mut context.out.disk);
@@ -214,7 +216,9 @@ impl RingFollower {
         }
         match &mut partition.replica {
             None if context.ring.holds(context.config.node, id) => {
-                if context.begun && context.wal.is_idle(id) {
+                // Recovery has left it for a founded ring, which may have dropped the partition.
+                let waits = context.ring.epoch() == Epoch(0) && self.leftovers.contains_key(&id);
+                if context.begun && context.wal.is_idle(id) && !waits {
                     let left = self.leftovers.remove(&id);
                     let replica = match left.filter(RecoveredPartition::was_used) {
                         Some(copy) => Replica::revive(id, copy, context),

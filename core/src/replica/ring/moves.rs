@@ -86,6 +86,9 @@ impl Replica {
             found = RecoveredPartition { hard_state, damaged: true, ..<_>::default() };
         }
         let mut replica = Self::recover(id, context.config, context.ring, &found, context.now);
+        if !replica.base.raft.is_salvaged() {
+            context.out.events.extend(replica.loss().map(|loss| loss.event(id)));
+        }
         replica.base.raft.begin(&mut context.raft());
         // It has missed the ring, which may show that it is an old copy.
         replica.row_changed(context);
