@@ -31,13 +31,13 @@
 //! The side of the replicas is in:
 //!
 //! * `applied_once`: the replicated answers by which a repeated write is applied once.
-//! * `former`: what deleted replicas have taken of each attempt.
+//! * `former_receivers`: what deleted replicas have taken of each attempt.
 //! * `fair_turns`: lets nodes take turns while the log is short of room.
 
 mod applied_once;
 mod early;
 mod fair_turns;
-mod former;
+mod former_receivers;
 mod large_write;
 mod no_leader;
 mod outbox;
@@ -60,7 +60,7 @@ use crate::session::Sender;
 
 pub(crate) use applied_once::{LARGE_REPLY, Replies, Verdict};
 pub(super) use fair_turns::WriteOrder;
-pub(crate) use former::FormerReceivers;
+pub(crate) use former_receivers::FormerReceivers;
 pub(super) use no_leader::NEEDS_FULL_DISK;
 pub(crate) use no_leader::NO_LEADER;
 pub(crate) use outbox::Outbox;

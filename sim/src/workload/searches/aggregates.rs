@@ -7,7 +7,7 @@ use driftless_core::rng::Rng;
 
 use super::queries::{NAMES, Question};
 use super::{About, pick, words};
-use crate::check::model::search::meanings::EXPRESSIONS;
+use crate::check::model::search::query_meanings::EXPRESSIONS;
 use crate::check::model::search::vectors::Shape;
 use crate::generate::Command;
 use crate::hardware::queue::MS;

@@ -3,7 +3,7 @@
 use driftless_core::rng::Rng;
 
 use super::{pick, vector, words};
-use crate::check::model::search::meanings::FORMS;
+use crate::check::model::search::query_meanings::FORMS;
 use crate::check::model::search::vectors::Shape;
 use crate::generate::Command;
 use crate::machines::rngs::Indices as _;

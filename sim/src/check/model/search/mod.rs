@@ -5,8 +5,8 @@
 //! **Invariant: it uses nothing of the core or of `driftless-search`.**
 
 mod filter;
-pub(crate) mod meanings;
 mod pipeline;
+pub(crate) mod query_meanings;
 mod schema;
 pub(crate) mod vectors;
 
@@ -104,7 +104,8 @@ impl Query {
             }
         }
         let mut text = String::from_utf8(text.clone()).ok()?;
-        for (form, _, meaning) in meanings::FORMS.iter().filter(|it| it.1.contains(&dialect)) {
+        for (form, _, meaning) in query_meanings::FORMS.iter().filter(|it| it.1.contains(&dialect))
+        {
             text = text.replace(&format!("({form})"), &format!("({meaning})"));
         }
         let (rest, knn) = text.split_once("=>").map_or((&*text, None), |it| (it.0, Some(it.1)));

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::meanings::{EXPRESSIONS, Formula};
+use super::query_meanings::{EXPRESSIONS, Formula};
 use super::schema::take_all;
 use super::{Found, Query, Schema, ordered, take_count, take_list, take_word};
 use crate::check::model::database::{Bytes, Database};
