@@ -56,6 +56,12 @@ impl Candidates {
         self.listed.len() > 1
     }
 
+    /// The current node, and then the others.
+    pub(crate) fn in_order(&self) -> impl Iterator<Item = &Server> {
+        let others = self.listed.iter().filter(|it| **it != self.current);
+        [&self.current].into_iter().chain(others)
+    }
+
     /// Logs in at the first node that serves. If none does, one that answers may serve soon.
     pub(crate) fn connect(&mut self, timeout: Duration) -> io::Result<Connection> {
         match self.search(|it| it)? {
@@ -110,8 +116,7 @@ impl Candidates {
         if self.listed.len() == 1 {
             return Ok(None);
         }
-        let others = self.listed.iter().filter(|it| **it != self.current);
-        let all: Vec<_> = [&self.current].into_iter().chain(others).cloned().collect();
+        let all: Vec<_> = self.in_order().cloned().collect();
         let mut misses = Vec::new();
         for server in &all {
             let login = match look(server, prepare) {

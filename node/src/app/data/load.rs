@@ -3,7 +3,7 @@
 //!
 //! One thread reads the file and sends commands, the other receives answers. So a slow server or a
 //! slow file causes no deadlock. At most a few megabytes of commands wait for their replies.
-//! The values of a backup or an RDB file take another way, through a [`writer`].
+//! A backup or an RDB file takes another way, through a [`writer`], which can repeat its commands.
 
 pub(crate) mod admission;
 mod indexes;
@@ -16,6 +16,7 @@ mod value;
 mod writer;
 
 use std::io::{self, Write as _};
+use std::net::Shutdown;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};
@@ -34,7 +35,7 @@ use crate::app::connect::resp::{Connection, Replies};
 use crate::app::connect::secure::Link;
 use crate::app::data::export::INCOMPLETE;
 use crate::app::data::migrate::checkpoint;
-use crate::app::shell::cli::{Cli, connect};
+use crate::app::shell::cli::{Cli, connect_to_any};
 use admission::Admission;
 use sender::{Sender, Window};
 use tally::Tally;
@@ -97,6 +98,15 @@ pub(crate) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCod
     if losses.is_empty() { ExitCode::SUCCESS } else { INCOMPLETE.into() }
 }
 
+/// Opens a further connection. The node at which the load has begun may be gone.
+fn connect(cli: &Cli) -> io::Result<Connection> {
+    let mut cli = cli.clone();
+    connect_to_any(&mut cli).map_err(|error| {
+        let address = cli.nodes.current.address();
+        io::Error::new(error.kind(), format!("{address}: {error}, so run the load again"))
+    })
+}
+
 /// Does some work while the connection has no other use.
 fn keeping_alive<T>(connection: &mut Connection, work: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
@@ -153,7 +163,7 @@ fn load(
         let sent = sender.finish(outcome.is_ok());
         (outcome, sent)
     });
-    while let Some(window) = next_window(&told, &link, &mut replies, tally)? {
+    while let Some(window) = next_window(&told, &link, &mut replies, tally) {
         tally.take(window, &mut replies)?;
     }
     // The thread has sent its last window, so it ends soon.
@@ -219,22 +229,24 @@ fn next_window(
     link: &Mutex<Link>,
     replies: &mut Replies,
     tally: &Tally,
-) -> io::Result<Option<Window>> {
+) -> Option<Window> {
     loop {
         match told.recv_timeout(PING_EVERY) {
             Err(RecvTimeoutError::Timeout) => (),
-            window => return Ok(window.ok()),
+            window => return window.ok(),
         }
         let Some(mut link) = link.try_lock().ok().filter(|_| !tally.is_in_transaction()) else {
             continue;
         };
         if let Ok(window) = told.try_recv() {
-            return Ok(Some(window));
+            return Some(window);
         }
         let mut ping = Vec::new();
         put_command(&mut ping, &PING);
-        link.write_all(&ping)?;
-        replies.next()?;
+        if link.write_all(&ping).and_then(|()| replies.next()).is_err() {
+            // Only a further command fails for this, and a late reply must not count as its own.
+            _ = replies.socket().shutdown(Shutdown::Both);
+        }
     }
 }
 

@@ -300,7 +300,7 @@ fn names(cli: &Cli) -> Names {
 }
 
 /// Connects to the first node that serves, which is in use from now on.
-fn connect_to_any(cli: &mut Cli) -> io::Result<Connection> {
+pub(crate) fn connect_to_any(cli: &mut Cli) -> io::Result<Connection> {
     let connection = if may_make_room(&cli.command) {
         cli.nodes.connect_beyond_limit(TIMEOUT)?
     } else {

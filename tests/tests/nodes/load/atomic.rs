@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{Write as _, pipe};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
@@ -222,4 +222,108 @@ fn a_refused_value_leaves_its_former_one_and_stops_no_other() {
     assert!(output.status.code() == Some(1) && said.contains("\"app:hash\": NOPERM"), "{said}");
     assert_eq!(states(&mut client(&node)), [FORMER, KEYS[1].2, KEYS[2].2, FORMER, FORMER]);
     assert_eq!(drafts(&mut client(&node)), [0; 0]);
+}
+
+/// Another replica, or a crash, may keep any start of a long eventual transaction. Without the
+/// right to MULTI, a client sees each of those.
+#[test]
+fn a_part_of_an_eventual_value_has_a_ttl() {
+    let node = start(&EVENTUAL);
+    let mut observer = client(&node);
+    let pairs: Vec<_> = (0..1_200).map(|at| (at, at)).collect();
+    let mut fill = redis::pipe();
+    fill.hset_multiple("hash", &pairs).pexpire_at("hash", LATER).zadd_multiple("zset", &pairs);
+    fill.sadd("set", Vec::from_iter(0..1_200));
+    fill.set("text", "x".repeat(600_000)).pexpire_at("text", LATER);
+    fill.exec(&mut observer).unwrap();
+    let file = node.write("backup.resp", b"");
+    assert!(node.cli(&["--save", &file.to_string_lossy()]).1);
+    node.ask("flushall");
+    assert_eq!(node.ask("acl setuser ann on >a ~* +@all -@transaction"), "OK");
+
+    let sizes = [("hash", "HLEN"), ("zset", "ZCARD"), ("set", "SCARD"), ("text", "STRLEN")];
+    let look = move |client: &mut Connection| -> [State; 4] {
+        sizes.map(|(key, size)| {
+            redis::pipe().atomic().cmd(size).arg(key).pexpire_time(key).query(client).unwrap()
+        })
+    };
+    let seen = Arc::new(Mutex::new((observer, BTreeSet::new())));
+    let shared = Arc::clone(&seen);
+    let port = relay(node.0.address(0), move |_, reply| {
+        let (observer, all_states) = &mut *shared.lock().unwrap();
+        all_states.extend(look(observer).into_iter().enumerate());
+        Some(reply)
+    });
+    let output = load_at(port, &file, &["--user=ann", "-a", "a", "--keys-only"]);
+    assert!(output.status.success(), "{output:?}");
+    let (observer, all_states) = &mut *seen.lock().unwrap();
+    assert_eq!(look(observer), [(1_200, LATER), (1_200, -1), (1_200, -1), (600_000, LATER)]);
+    let lasting = all_states.iter().filter(|(_, (_, deadline))| *deadline == -1);
+    let lasting: Vec<_> = lasting.map(|(at, (size, _))| (sizes[*at].0, *size)).collect();
+    // Only an existing key takes a TTL, so one element comes first.
+    assert_eq!(lasting, [("hash", 1), ("zset", 1), ("zset", 1_200), ("set", 1), ("set", 1_200)]);
+}
+
+/// Saves what some commands have written, and deletes the keys.
+fn saved(node: &Node, lines: &[&str]) -> PathBuf {
+    for line in lines {
+        assert_eq!(node.ask(line), "OK");
+    }
+    let file = node.write("backup.resp", b"");
+    assert!(node.cli(&["--save", &file.to_string_lossy()]).1);
+    node.ask("flushall");
+    file
+}
+
+#[test]
+fn a_load_goes_on_at_another_listed_node() {
+    let node = start(&[]);
+    let file = saved(&node, &["set a 1", "-n 1 set b 2", "acl setuser ann on >a ~* +@all"]);
+    assert_eq!(node.ask("acl deluser ann"), "1");
+    let is_down = AtomicBool::new(false);
+    let has_lost_ping = Arc::new(AtomicBool::new(false));
+    let noted = Arc::clone(&has_lost_ping);
+    let first = relay(node.0.address(0), move |name, reply| {
+        is_down.fetch_or(name == b"SET", Ordering::SeqCst);
+        let is_down = is_down.load(Ordering::SeqCst);
+        noted.fetch_or(is_down && name == b"PING", Ordering::SeqCst);
+        (!is_down).then_some(reply)
+    });
+    let second = relay(node.0.address(0), move |_, reply| {
+        until("the idle connection is lost", || has_lost_ping.load(Ordering::SeqCst).then_some(()));
+        Some(reply)
+    });
+    let url = format!("redis://127.0.0.1:{first},127.0.0.1:{second}");
+    let mut load = Command::new(binary());
+    let output = load.args(["cli", "-u", &url, "--load"]).arg(file).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!([node.ask("get a"), node.ask("-n 1 get b")], ["1", "2"]);
+    assert_eq!(node.ask("acl users"), "ann default");
+}
+
+#[test]
+fn a_load_that_gives_up_names_the_server_and_counts_what_it_has_written() {
+    let node = start(&[]);
+    let file = saved(&node, &["mset a 1 b 2 c 3"]);
+    let writes = AtomicUsize::new(0);
+    let port = relay(node.0.address(0), move |name, reply| {
+        match writes.fetch_add(usize::from(name == b"SET"), Ordering::SeqCst) {
+            2 if name == b"SET" => None,
+            3 if name == b"SELECT" => Some(b"-NOAUTH Authentication required.\r\n".to_vec()),
+            _ => Some(reply),
+        }
+    });
+    let output = load_at(port, &file, &[]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{said}");
+    assert!(said.contains(&format!(":{port}: NOAUTH")) && said.contains("load again"), "{said}");
+    // These are SELECT and two keys.
+    assert!(output.stdout.starts_with(b"3 commands: 3 done, 0 failed"), "{output:?}");
+}
+
+#[test]
+fn a_load_leaves_out_the_drafts_in_a_backup() {
+    let node = start(&[]);
+    node.load(&saved(&node, &["mset a 1 driftless:draft:0{a} 2"]), true, " 0 failed");
+    assert_eq!(node.ask("keys *"), "a");
 }

@@ -6,10 +6,11 @@ use std::io;
 use driftless::backup::Place;
 use driftless::indexes::{Index, UNNAMED, shown};
 
+use super::connect;
 use super::tally::Tally;
 use crate::app::connect::resp::Reply;
 use crate::app::data::indexes::{self, DIFFERS, Listing, Skips};
-use crate::app::shell::cli::{Cli, connect};
+use crate::app::shell::cli::Cli;
 
 /// The indexes of a file, and the place of the last one.
 #[derive(Clone, Debug)]

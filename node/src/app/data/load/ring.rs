@@ -5,10 +5,11 @@ use std::io;
 use std::thread::sleep;
 use std::time::Duration;
 
+use super::connect;
 use crate::app::data::progress::Progress;
 use crate::app::inspect::ring::{ask, is_done};
 use crate::app::process::Failure;
-use crate::app::shell::cli::{Cli, connect};
+use crate::app::shell::cli::Cli;
 
 /// These describe the machines of the old cluster, so a load only shows them.
 const SHOWN: [&str; 4] = ["factor", "partitions", "leaders-zone", "virtual-nodes"];

@@ -1,4 +1,5 @@
-//! Sends the commands of a file in windows, and passes whole values to a [`Writer`].
+//! Sends the commands of a file in windows, or passes those of a backup or an RDB file to a
+//! [`Writer`].
 //!
 //! **Invariant: nothing follows a SELECT before the server has once accepted its keyspace.**
 
@@ -14,14 +15,15 @@ use driftless::reply::put_command;
 
 use super::admission::Admission;
 use super::ring;
-use super::value::Value;
-use super::writer::{Destination, Kind, Writer};
+use super::value::{Room, Value};
+use super::writer::{Destination, Kind, Writer, session_at};
 use crate::app::connect::secure::Link;
 use crate::app::data::progress::Progress;
 use crate::app::data::replay::{self, borrowed};
 use crate::app::data::values::Refusal;
+use crate::app::data::values::large::DRAFT_PREFIX;
 use crate::app::data::values::sparse::Bitmaps;
-use crate::app::shell::cli::{Cli, connect};
+use crate::app::shell::cli::Cli;
 
 /// Bytes of commands that are sent at a time.
 const WINDOW_BYTES: usize = 64 << 10;
@@ -91,7 +93,7 @@ pub(super) struct Sender {
     /// The eventual keyspaces, once they matter.
     eventual: OnceCell<Vec<u64>>,
     bitmaps: Bitmaps,
-    /// Whether the commands on keys build whole values.
+    /// Whether the commands build whole values. None of them then uses the link.
     has_values: bool,
     /// The value whose commands are coming.
     value: Option<Value>,
@@ -107,12 +109,11 @@ impl Sender {
         cli: Cli,
         progress: Arc<Progress>,
     ) -> Self {
-        let server = cli.nodes.current.clone();
         Self {
             link,
             admission,
             keyspace: cli.keyspace.into(),
-            writer: Writer::start(server, windows.clone(), Arc::clone(&progress)),
+            writer: Writer::start(cli.nodes.clone(), windows.clone(), Arc::clone(&progress)),
             cli,
             progress,
             windows,
@@ -138,14 +139,24 @@ impl Sender {
 
     fn complete_value(&mut self) -> io::Result<()> {
         let Some(value) = self.value.take() else { return Ok(()) };
-        let kind = if !self.admission.is_for_node() {
+        // The backup was taken during another load.
+        if value.name.starts_with(DRAFT_PREFIX.as_bytes()) {
+            return Ok(());
+        }
+        let kind = self.kind_of(&value);
+        self.writer.add(Destination { keyspace: self.keyspace, kind }, value)
+    }
+
+    fn kind_of(&self, value: &Value) -> Kind {
+        if !value.has_key {
+            Kind::Keyless
+        } else if !self.admission.is_for_node() {
             Kind::Foreign
         } else if self.is_eventual() {
             Kind::Eventual
         } else {
             Kind::Consensus
-        };
-        self.writer.add(Destination { keyspace: self.keyspace, kind }, value)
+        }
     }
 
     fn is_eventual(&self) -> bool {
@@ -154,10 +165,13 @@ impl Sender {
 
     /// Adds a command to the value that it builds, or else to the window.
     fn pass_on(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
-        match &mut self.value {
-            Some(value) => value.add(words, self.admission.batch_bytes()),
-            None => self.send(place, words),
-        }
+        let Some(value) = &self.value else { return self.send(place, words) };
+        let room = if self.kind_of(value) == Kind::Eventual {
+            Room::EVENTUAL
+        } else {
+            Room { bytes: self.admission.batch_bytes(), words: usize::MAX }
+        };
+        self.value.as_mut().expect("it was there above").add(words, room)
     }
 
     /// The window is announced before it is sent, so that the other thread receives answers
@@ -208,10 +222,9 @@ impl Target for Sender {
         if words.is_empty() {
             return Ok(());
         }
-        let begun = self.has_values.then(|| Value::begun_by(place, words)).flatten();
-        if begun.is_some() || !self.value.as_ref().is_some_and(|it| it.goes_on_with(words)) {
+        if !self.value.as_ref().is_some_and(|it| it.goes_on_with(words)) {
             self.complete_value()?;
-            self.value = begun;
+            self.value = self.has_values.then(|| Value::begun_by(place, words));
         }
         self.keyspace = replay::selected(words).unwrap_or(self.keyspace);
         let mut bitmaps = std::mem::take(&mut self.bitmaps);
@@ -282,7 +295,7 @@ pub(super) fn shown(key: &[u8]) -> &[u8] {
 }
 
 fn eventual_keyspaces(cli: &Cli) -> Vec<u64> {
-    let info = connect(cli).and_then(|mut it| it.info("eventual"));
+    let info = session_at(&cli.nodes).persist(0, |it| it.info("eventual"));
     let list = info.unwrap_or_default().remove("eventual_keyspaces").unwrap_or_default();
     list.split(',').filter_map(|number| number.parse().ok()).collect()
 }

@@ -10,16 +10,31 @@ use crate::app::data::values::bytes_of;
 use crate::app::data::values::large::{Emit, MAX_WRITES};
 use crate::app::data::values::small::Small;
 
-/// A value with the commands that a file has had for it so far.
+/// The most that one transaction takes of a value. A value that exceeds it is large.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Room {
+    pub(super) bytes: usize,
+    pub(super) words: usize,
+}
+
+impl Room {
+    /// What the replica of an eventual keyspace runs in one turn, so that others get it whole.
+    pub(super) const EVENTUAL: Self = Self { bytes: 512 << 10, words: 1_000 };
+}
+
+/// A value with the commands that a file has had for it so far. A command without a key, such as
+/// FUNCTION LOAD, is a value of its own.
 #[derive(Debug)]
 pub(super) struct Value {
     /// That of its first command.
     pub(super) place: Place,
     pub(super) name: Vec<u8>,
+    pub(super) has_key: bool,
     /// Its deadline, if a command of its own sets that.
     pub(super) expires_at: Option<u64>,
-    /// The number and the bytes of its other commands.
+    /// The number, the words and the bytes of its other commands.
     count: usize,
+    words: usize,
     pub(super) bytes: usize,
     /// Those commands, while they fit into one transaction.
     commands: Vec<Words>,
@@ -28,28 +43,31 @@ pub(super) struct Value {
 }
 
 impl Value {
-    /// The value that a command begins, if that replaces a key. The command is not added yet.
-    pub(super) fn begun_by(place: Place, words: &[&[u8]]) -> Option<Self> {
-        let [b"DEL" | b"SET" | b"RESTORE", name, ..] = words else { return None };
-        Some(Self {
+    /// The value that a command begins. The command is not added yet.
+    pub(super) fn begun_by(place: Place, words: &[&[u8]]) -> Self {
+        Self {
             place,
-            name: name.to_vec(),
+            name: words.get(key_at(words)).copied().unwrap_or_default().to_vec(),
+            has_key: has_key(words),
             expires_at: None,
             count: 0,
+            words: 0,
             bytes: 0,
             commands: Vec::new(),
             spool: None,
-        })
+        }
     }
 
-    /// Whether a command that begins no value belongs to this one.
+    /// Whether a command belongs to this one.
     pub(super) fn goes_on_with(&self, words: &[&[u8]]) -> bool {
-        let has_key = !matches!(words[0], b"SELECT" | b"FUNCTION" | b"SCRIPT");
-        has_key && words.get(key_at(words)).is_some_and(|name| *name == self.name)
+        let replaces = matches!(words[0], b"DEL" | b"SET" | b"RESTORE");
+        !replaces
+            && has_key(words)
+            && words.get(key_at(words)).is_some_and(|name| *name == self.name)
     }
 
-    /// Adds a command. A transaction has up to `max_bytes`.
-    pub(super) fn add(&mut self, words: &[&[u8]], max_bytes: usize) -> io::Result<()> {
+    /// Adds a command.
+    pub(super) fn add(&mut self, words: &[&[u8]], room: Room) -> io::Result<()> {
         if let [b"PEXPIREAT", _, at] = words
             && let Some(at) = number(at)
         {
@@ -58,7 +76,8 @@ impl Value {
         }
         self.count += 1;
         self.bytes += bytes_of(words);
-        let fits = self.bytes <= max_bytes && self.count <= MAX_WRITES;
+        self.words += words.len();
+        let fits = self.bytes <= room.bytes && self.words <= room.words && self.count <= MAX_WRITES;
         if fits || self.count == 1 {
             self.commands.push(owned(words));
             return Ok(());
@@ -100,6 +119,10 @@ impl Value {
         }
         Ok(())
     }
+}
+
+fn has_key(words: &[&[u8]]) -> bool {
+    !matches!(words[0], b"SELECT" | b"FUNCTION" | b"SCRIPT")
 }
 
 fn key_at(words: &[&[u8]]) -> usize {

@@ -1,6 +1,7 @@
 //! Writes the values of a backup or an RDB file [whole](crate::app::data::values).
 //!
 //! A thread with a connection of its own writes one batch, while the file is read for the next.
+//! If it loses that connection, it goes on at the same node or another listed one.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::thread::JoinHandle;
 
 use super::sender::{Refused, Window, stopped};
 use super::value::Value;
-use crate::app::connect::server::Server;
+use crate::app::connect::candidates::Candidates;
 use crate::app::data::progress::Progress;
 use crate::app::data::values::large::{Emit, Large, Mode};
 use crate::app::data::values::{Refusal, Session, small};
@@ -28,10 +29,12 @@ pub(super) struct Destination {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Consensus,
-    /// It has no RENAME, and only a transaction in one partition is atomic.
+    /// It has no RENAME, and only a short transaction in one partition is atomic.
     Eventual,
     /// A database of another server.
     Foreign,
+    /// SELECT, functions and scripts, which belong in no transaction.
+    Keyless,
 }
 
 pub(super) struct Writer {
@@ -49,12 +52,12 @@ struct Batch {
 impl Writer {
     /// The outcomes of each batch become a window.
     pub(super) fn start(
-        server: Server,
+        nodes: Candidates,
         windows: SyncSender<Window>,
         progress: Arc<Progress>,
     ) -> Self {
         let (batches, received) = sync_channel(0);
-        let thread = std::thread::spawn(move || run(&server, &received, &windows, &progress));
+        let thread = std::thread::spawn(move || run(&nodes, &received, &windows, &progress));
         Self { batch: None, batches, thread }
     }
 
@@ -81,47 +84,60 @@ impl Writer {
     }
 }
 
+/// A session that begins at the current node.
+pub(super) fn session_at(nodes: &Candidates) -> Session<'_> {
+    let addresses = nodes.in_order().map(|it| (it.host.as_str(), it.port));
+    Session::new(nodes.current.access(TIMEOUT), addresses.collect())
+}
+
 fn run(
-    server: &Server,
+    nodes: &Candidates,
     batches: &Receiver<Batch>,
     windows: &SyncSender<Window>,
     progress: &Progress,
 ) -> io::Result<()> {
-    let addresses = vec![(server.host.as_str(), server.port)];
-    let mut session = Session::new(server.access(TIMEOUT), addresses);
+    let mut session = session_at(nodes);
     for batch in batches {
         progress.wait_for("the server");
         let place = batch.values[0].place;
-        let window = write(&mut session, batch).map_err(|error| {
-            let rest = "keys from here on may have been written or not";
-            io::Error::other(format!("{place}: {error}; {rest}"))
-        })?;
+        let mut window = Window::default();
+        let written = write(&mut session, batch, &mut window);
         progress.wait_for("the input");
         windows.send(window).map_err(|_| stopped())?;
+        written.map_err(|error| {
+            let rest = "keys from here on may be missing, so run the load again";
+            io::Error::other(format!("{place}: {error}; {rest}"))
+        })?;
     }
     Ok(())
 }
 
-fn write(session: &mut Session<'_>, batch: Batch) -> io::Result<Window> {
+/// Adds each outcome to `window` at once, so that it counts even if the load gives up.
+fn write(session: &mut Session<'_>, batch: Batch, window: &mut Window) -> io::Result<()> {
     let Destination { keyspace, kind } = batch.destination;
     let (large, mut rest): (Vec<_>, Vec<_>) = batch.values.into_iter().partition(Value::is_large);
     let values: Vec<_> = rest.iter_mut().map(Value::take_small).collect();
     // A pipeline of single commands is quicker without transactions.
     let shares = kind == Kind::Consensus && values.iter().any(|value| value.commands.len() > 1);
-    let mut outcomes = small::write(session, keyspace, &values, shares, &|_| ())?;
+    let mut settled = |at: usize, outcome: &Result<(), Refusal>| note(window, &rest[at], outcome);
+    small::write(session, keyspace, &values, shares, &mut settled)?;
     for value in &large {
-        outcomes.push(write_large(session, batch.destination, value)?);
+        note(window, value, &write_large(session, batch.destination, value)?);
     }
-    let mut window = Window::default();
-    for (value, outcome) in rest.into_iter().chain(large).zip(outcomes) {
-        let commands = value.commands();
-        let Value { place, name, .. } = value;
-        match outcome {
-            Ok(()) => window.written += commands,
-            Err(problem) => window.refused.push(Refused { place, name, commands, problem }),
-        }
+    Ok(())
+}
+
+fn note(window: &mut Window, value: &Value, outcome: &Result<(), Refusal>) {
+    let commands = value.commands();
+    match outcome {
+        Ok(()) => window.written += commands,
+        Err(problem) => window.refused.push(Refused {
+            place: value.place,
+            name: value.name.clone(),
+            commands,
+            problem: problem.clone(),
+        }),
     }
-    Ok(window)
 }
 
 fn write_large(

@@ -71,9 +71,9 @@ impl<'a> Target<'a> {
             Small { name: name.clone(), commands: vec![words] }
         };
         let values: Vec<_> = keys.iter().map(value).collect();
-        let settled = |at: usize| progress.advance(keys[at].bytes());
+        let mut settled = |at: usize, _: &Result<(), String>| progress.advance(keys[at].bytes());
         let keyspace = first.keyspace.into();
-        let outcomes = small::write(&mut self.session, keyspace, &values, true, &settled)?;
+        let outcomes = small::write(&mut self.session, keyspace, &values, true, &mut settled)?;
         let outcomes = outcomes.into_iter().map(|outcome| match outcome {
             Ok(()) => Fate::Restored.into(),
             Err(error) if small::is_busy(&error) => Fate::Exists.into(),

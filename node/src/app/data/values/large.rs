@@ -20,7 +20,7 @@ use crate::app::data::replay::{batch_bytes, owned, request_limit};
 pub(in crate::app) const MAX_WRITES: usize = 10_000;
 /// Milliseconds that a draft outlives its last part.
 const DRAFT_TTL_MS: u64 = 600_000;
-const DRAFT_PREFIX: &str = "driftless:draft:";
+pub(in crate::app) const DRAFT_PREFIX: &str = "driftless:draft:";
 const LOST_DRAFT: &str = "its draft was evicted or deleted";
 
 /// Takes the words of a command.
@@ -45,7 +45,7 @@ pub(in crate::app) enum Mode {
     Create,
     Replace,
     /// The key is its own draft, where RENAME is refused. Transactions are as large as they may be.
-    /// If the value needs several, clients see it grow, and no write of it may arrive twice.
+    /// Clients may see the value grow. If it needs several, no write of it may arrive twice.
     InPlace,
 }
 
@@ -177,7 +177,8 @@ impl<'a> Draft<'a> {
     fn extend(&mut self, connection: &mut Connection, set_ttl: Words) -> io::Result<()> {
         let is_checked = self.exists && !self.ends_soon();
         let mut commands = Vec::from_iter(is_checked.then(|| self.interim_ttl()));
-        commands.append(&mut self.writes);
+        let writes = std::mem::take(&mut self.writes);
+        commands.extend(if self.mode == Mode::InPlace { with_early_ttl(writes) } else { writes });
         commands.push(set_ttl);
         self.bytes = 0;
         let results = transact(connection, &commands)?;
@@ -220,7 +221,7 @@ impl<'a> Draft<'a> {
         if self.ends_soon() {
             return self.true_ttl();
         }
-        owned(&[b"PEXPIRE", &self.name, DRAFT_TTL_MS.to_string().as_bytes()])
+        draft_ttl(&self.name)
     }
 
     fn true_ttl(&self) -> Words {
@@ -229,6 +230,39 @@ impl<'a> Draft<'a> {
             None => owned(&[b"PERSIST", &self.name]),
         }
     }
+}
+
+fn draft_ttl(name: &[u8]) -> Words {
+    owned(&[b"PEXPIRE", name, DRAFT_TTL_MS.to_string().as_bytes()])
+}
+
+/// Gives a key the TTL of a draft with its string, or right after its first element. In an eventual
+/// keyspace, another replica or a crash may keep only the start of a long transaction.
+///
+/// The TTL of the value would not do: if it has passed, the rest would begin a key without a TTL.
+fn with_early_ttl(writes: Vec<Words>) -> Vec<Words> {
+    let mut commands = Vec::new();
+    let mut has_ttl = false;
+    for mut words in writes {
+        match &words[0][..] {
+            b"SET" => words.extend(owned(&[b"PX", DRAFT_TTL_MS.to_string().as_bytes()])),
+            verb @ (b"HSET" | b"SADD" | b"ZADD") if !has_ttl => {
+                let element_words = if verb == b"SADD" { 1 } else { 2 };
+                let mut first = words[..2].to_vec();
+                first.extend(words.drain(2..words.len().min(2 + element_words)));
+                commands.extend([first, draft_ttl(&words[1])]);
+                has_ttl = true;
+                if words.len() == 2 {
+                    continue;
+                }
+            }
+            // The key goes with its last field.
+            b"HPEXPIREAT" => has_ttl = false,
+            _ => (),
+        }
+        commands.push(words);
+    }
+    commands
 }
 
 /// Runs a transaction, and returns the result of each command.

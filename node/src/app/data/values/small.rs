@@ -22,14 +22,16 @@ pub(in crate::app) struct Small {
     pub(in crate::app) commands: Vec<Words>,
 }
 
+pub(in crate::app) type Settled<'a> = dyn FnMut(usize, &Result<(), Refusal>) + 'a;
+
 /// Writes some values of one keyspace, and returns an outcome for each. `shares` says whether they
-/// may share transactions. `settled` gets the place of each value as soon as it has its outcome.
+/// may share transactions. `settled` gets each outcome at once, with the place of its value.
 pub(in crate::app) fn write(
     session: &mut Session<'_>,
     keyspace: u64,
     values: &[Small],
     shares: bool,
-    settled: &dyn Fn(usize),
+    settled: &mut Settled<'_>,
 ) -> io::Result<Vec<Result<(), Refusal>>> {
     if values.is_empty() {
         return Ok(Vec::new());
@@ -55,7 +57,7 @@ struct Batch<'a> {
     values: &'a [Small],
     /// One for each value.
     states: Vec<State>,
-    settled: &'a dyn Fn(usize),
+    settled: &'a mut Settled<'a>,
 }
 
 #[derive(Clone)]
@@ -154,8 +156,8 @@ impl Batch<'_> {
                 // One value can fail a whole transaction, as for a missing right.
                 Some(error) if unit.places.len() > 1 && !is_busy(&error) => state.shares = false,
                 error => {
-                    state.outcome = Some(error.map_or(Ok(()), Err));
-                    (self.settled)(at);
+                    let own = state.outcome.insert(error.map_or(Ok(()), Err));
+                    (self.settled)(at, own);
                 }
             }
         }
