@@ -15,7 +15,7 @@ use driftless::reply::put_command;
 
 use super::admission::Admission;
 use super::ring;
-use super::value::{Room, Value};
+use super::value::{Capacity, Value};
 use super::writer::{Destination, Kind, Writer, session_at};
 use crate::app::connect::secure::Link;
 use crate::app::data::progress::Progress;
@@ -167,9 +167,9 @@ impl Sender {
     fn pass_on(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
         let Some(value) = &self.value else { return self.send(place, words) };
         let room = if self.kind_of(value) == Kind::Eventual {
-            Room::EVENTUAL
+            Capacity::EVENTUAL
         } else {
-            Room { bytes: self.admission.batch_bytes(), words: usize::MAX }
+            Capacity { bytes: self.admission.batch_bytes(), words: usize::MAX }
         };
         self.value.as_mut().expect("it was there above").add(words, room)
     }

@@ -12,12 +12,12 @@ use crate::app::data::values::small::Small;
 
 /// The most that one transaction takes of a value. A value that exceeds it is large.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Room {
+pub(super) struct Capacity {
     pub(super) bytes: usize,
     pub(super) words: usize,
 }
 
-impl Room {
+impl Capacity {
     /// What the replica of an eventual keyspace runs in one turn, so that others get it whole.
     pub(super) const EVENTUAL: Self = Self { bytes: 512 << 10, words: 1_000 };
 }
@@ -67,7 +67,7 @@ impl Value {
     }
 
     /// Adds a command.
-    pub(super) fn add(&mut self, words: &[&[u8]], room: Room) -> io::Result<()> {
+    pub(super) fn add(&mut self, words: &[&[u8]], room: Capacity) -> io::Result<()> {
         if let [b"PEXPIREAT", _, at] = words
             && let Some(at) = number(at)
         {
