@@ -345,7 +345,8 @@ fn window(way: Way, context: &Context<'_>) -> usize {
 
 /// Whether so much waits for a node that its clients are not served. Large replies alone never get
 /// that far: they fill a window, and exceed it by one. Long messages of anti-entropy do not count:
-/// short replies pass them, and they stop by themselves once the link is clogged.
+/// short replies pass them, and a source sends no chunk while the link is clogged. Nor do long
+/// commands: two nodes that send each other such commands would refuse them for ever.
 #[inline]
 pub(crate) fn is_swamped(node: NodeId, context: &Context<'_>) -> bool {
     let headroom = &context.sessions.headroom;

@@ -326,7 +326,7 @@ fn a_watch_continues_at_another_node() {
         });
         let mut last = 0;
         while last < LAST {
-            let change = timeout(TIMEOUT, changes.next()).await.expect("changes are told");
+            let change = timeout(TIMEOUT, changes.next()).await.expect("a change arrives in time");
             let change = change.expect("a watch does not end").expect("some node is there");
             let ChangeKind::Set { value: Some(value), .. } = change.kind else {
                 panic!("{change:?}")

@@ -212,7 +212,8 @@ fn the_progress_of_an_undo_moves_with_each_transaction() {
     send(&cluster, "FLUSHALL");
     // The reply for the last key waits until the command has shown its progress.
     let is_shown = Arc::new(OnceLock::new());
-    let (awaited, restores) = (Arc::clone(&is_shown), AtomicU64::new(0));
+    let awaited = Arc::clone(&is_shown);
+    let restores = AtomicU64::new(0);
     let port = relay(cluster.address(0), move |name, reply| {
         if name == b"RESTORE" && restores.fetch_add(1, Ordering::SeqCst) == 1_000 {
             awaited.wait();

@@ -230,7 +230,8 @@ impl Parser<'_> {
                 break;
             }
             target = self.suffixed()?;
-            let (max, line) = (MAX_LEVELS - self.levels, self.current.line);
+            let max = MAX_LEVELS - self.levels;
+            let line = self.current.line;
             if targets.len() > max {
                 return Err(self.scopes.current().too_many(max, "variables in assignment", line));
             }

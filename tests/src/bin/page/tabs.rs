@@ -62,10 +62,10 @@ pub(crate) fn pictures_in_both_widths(browser: &Browser, pictures: &Path, name: 
     for ((width, height), suffix) in [(SCREEN, ""), (TELEPHONE, "-telephone")] {
         browser.resize(width, height);
         browser.whole_picture(pictures, &format!("{name}{suffix}"), width);
-        let needed = browser.run("return document.documentElement.scrollWidth");
-        // It is less beside a scroll bar, which a page gets if it grows after its picture.
-        let fits = needed.as_u64().expect("a width is a number") <= u64::from(width);
-        assert!(fits, "nothing sticks out of {name}{suffix}, but it needs {needed}");
+        // A page that grows after its picture gets a scroll bar, which takes a part of the width.
+        let needed = "const page = document.documentElement;
+            return page.scrollWidth + window.innerWidth - page.clientWidth";
+        assert_eq!(browser.run(needed), width, "nothing sticks out of {name}{suffix}");
         let cut = "const nodes = document.querySelector('#nodes');
             return nodes.scrollWidth - nodes.clientWidth";
         assert_eq!(browser.run(cut), 0, "the table of nodes is whole in {name}{suffix}");

@@ -267,7 +267,8 @@ fn with_early_ttl(writes: Vec<Words>) -> Vec<Words> {
 
 /// Runs a transaction, and returns the result of each command.
 fn transact(connection: &mut Connection, commands: &[Words]) -> io::Result<Vec<Reply>> {
-    let (multi, exec) = (owned(&[b"MULTI"]), owned(&[b"EXEC"]));
+    let multi = owned(&[b"MULTI"]);
+    let exec = owned(&[b"EXEC"]);
     let mut replies = Vec::new();
     connection.call_each(once(&multi).chain(commands).chain([&exec]), |reply| {
         if let Some(text) = protocol_error(&reply) {

@@ -82,7 +82,8 @@ impl Batch<'_> {
     fn send(&mut self, connection: &mut Connection) -> io::Result<()> {
         let values = self.values;
         let units = self.units();
-        let (multi, exec) = (owned(&[b"MULTI"]), owned(&[b"EXEC"]));
+        let multi = owned(&[b"MULTI"]);
+        let exec = owned(&[b"EXEC"]);
         let commands = units.iter().flat_map(|unit| {
             let writes = unit.places.iter().flat_map(|at| &values[*at].commands);
             let first = unit.is_transaction().then_some(&multi);
