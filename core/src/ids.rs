@@ -43,6 +43,11 @@ impl PartitionId {
     /// The highest id of a partition. A cursor of SCAN has 16 bits for it.
     pub const MAX: Self = Self(u16::MAX as u32);
 
+    /// Whether it is a partition with slots: neither that of the ring, nor the id of a copy.
+    pub(crate) fn has_keys(self) -> bool {
+        self != Self::RING && self <= Self::MAX
+    }
+
     /// The engine that has the partition on every node, of `engines` engines.
     #[inline]
     pub fn engine(self, engines: u8) -> EngineId {

@@ -60,6 +60,10 @@ impl Partitions {
             if !self.open_eventual(id).recover(data, config, (context.boot, context.rng)) {
                 context.out.events.push(Event::Corrupt { partition: id });
             }
+            if found.has_holes() && ring.holds_alone(config.node, id) {
+                let (entries, chunks) = count_gaps(&found, 0);
+                context.out.events.push(Event::LossAccepted { partition: id, entries, chunks });
+            }
         }
         let is_here = |id: &_| ring.row(*id).has(config.node) && context.has_partition(*id);
         let here: Vec<PartitionId> = partitioning.each_partition().filter(is_here).collect();

@@ -29,6 +29,7 @@ use crate::engine::ring::planner::Planner;
 use crate::engine::users::users_copy::UsersCopy;
 use crate::engine::{Engine, Shared, eventual};
 use crate::event::Event;
+use crate::eventual::is_founded;
 use crate::ids::{Boot, Epoch, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
@@ -83,7 +84,7 @@ impl Recovery {
         config.accept_loss |= config.salvages;
         let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         wal.synced_end = config.synced_end;
-        let wal = if config.accept_loss { wal.salvaging() } else { wal };
+        let wal = if config.accept_loss { wal.salvaging() } else { wal.salvaging_without_ring() };
         let loaded = Loaded::default();
         let salvages_all = config.accept_loss;
         Self {
@@ -172,6 +173,9 @@ impl Recovery {
         // Outlines build no keys.
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
+            if self.begins_with.as_ref().is_some_and(|ring| !is_founded(ring)) {
+                self.loaded.withheld = self.wal.with_gaps().filter(|id| id.has_keys()).collect();
+            }
         }
         let Self { config, wal, begins_with, loaded, .. } = self;
         let budget = &config.budget;
@@ -190,7 +194,8 @@ impl Recovery {
         self.salvages_all = false;
         let me = self.config.node;
         for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
-            if !ring.votes_alone(me, id) && !may_hold_alone(id, me, &ring) {
+            let awaits_ring = id.has_keys() && !is_founded(&ring);
+            if !ring.votes_alone(me, id) && !awaits_ring {
                 self.wal.spare(id);
             }
         }
@@ -235,7 +240,7 @@ impl Recovery {
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);
-        let mut leftovers = await_ring(&config, &ring, &mut found, &out.events)?;
+        let mut leftovers = await_ring(config.node, &ring, (&mut found, &loaded), &out.events);
         let mut partitions = eventual::recover(
             &ring,
             (&mut found, loaded.eventual),
@@ -274,43 +279,28 @@ impl Recovery {
     }
 }
 
-/// Takes the damaged replicas whose loss only a founded ring can judge out of `found`. Unless a
-/// loss is accepted, it fails if the start could drop the last copy of any keys.
+/// Takes the damaged replicas that only a founded ring can judge out of `found`. The ring of the
+/// founders does not show which of them are only copies by now.
 fn await_ring(
-    config: &EngineConfig,
+    me: NodeId,
     ring: &Ring,
-    found: &mut Recovered,
+    (found, loaded): (&mut Recovered, &Loaded),
     events: &[Event],
-) -> Result<BTreeMap<PartitionId, RecoveredPartition>, WalError> {
-    let me = config.node;
-    if !config.accept_loss {
-        let mut only_copies = found.partitions.keys().filter(|id| may_hold_alone(**id, me, ring));
-        let lost = only_copies.rfind(|id| events.iter().any(|event| event.may_damage(**id)));
-        return lost.map_or(Ok(BTreeMap::new()), |id| Err(WalError::Lost(*id)));
-    }
+) -> BTreeMap<PartitionId, RecoveredPartition> {
     let is_ring_file = |event: &Event| {
         let Event::Damaged { file, .. } = event else { return false };
         matches!(file, FileId::Snapshot { partition: PartitionId::RING_COPY, .. })
     };
-    let has_lost_ring = ring.epoch() == Epoch(0) && events.iter().any(is_ring_file);
+    let has_lost_ring = events.iter().any(is_ring_file);
     let waits = |id: PartitionId, own: &RecoveredPartition| {
         // A deleted replica looks like one that has lost all, but must not lead term 1 again.
-        let is_blank = id != PartitionId::RING && !own.was_used() && own.beyond.is_empty();
-        let may_be_deleted = has_lost_ring && is_blank && ring.holds_alone(me, id);
-        may_be_deleted || may_hold_alone(id, me, ring)
+        let is_blank = own.damaged && !own.was_used();
+        let may_be_deleted = has_lost_ring && is_blank && ring.has(id) && ring.holds_alone(me, id);
+        let is_loaded = loaded.consensus.contains_key(&id);
+        may_be_deleted || (own.has_holes() && !is_loaded)
     };
-    Ok(found.partitions.extract_if(.., |id, own| own.damaged && waits(*id, own)).collect())
-}
-
-/// Whether a node without a founded ring has to assume that it has the only copy of a partition,
-/// which the ring of the founders does not show here.
-fn may_hold_alone(id: PartitionId, me: NodeId, ring: &Ring) -> bool {
-    let has_keys = id != PartitionId::RING && id <= PartitionId::MAX;
-    if ring.epoch() > Epoch(0) || !has_keys || ring.holds(me, id) {
-        return false;
-    }
-    let is_sole_founder = ring.holds_alone(me, PartitionId::RING);
-    is_sole_founder || ring.settings().factor == Some(1)
+    let is_open = |id: PartitionId| id.has_keys() && !is_founded(ring);
+    found.partitions.extract_if(.., |id, own| is_open(*id) && waits(*id, own)).collect()
 }
 
 /// What the disk has of a replica; `None` if the engine starts without it.

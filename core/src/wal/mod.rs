@@ -278,4 +278,9 @@ impl RecoveredPartition {
     pub(crate) fn has_lost_chunks(&self) -> bool {
         self.snapshot.iter().flat_map(|(.., chunks)| chunks).any(Vec::is_empty)
     }
+
+    /// Whether salvage has skipped chunks or entries.
+    pub(crate) fn has_holes(&self) -> bool {
+        self.has_lost_chunks() || !self.beyond.is_empty()
+    }
 }

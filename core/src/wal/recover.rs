@@ -27,6 +27,8 @@ pub struct WalRecovery {
     mode: Mode,
     /// Whether to recover everything readable, even after gaps.
     salvage: bool,
+    /// Whether to do so for the partitions with keys, if the log has no readable ring.
+    salvage_without_ring: bool,
     /// What the driver has stored beside the log.
     pub(crate) synced_end: Option<SyncedEnd>,
     /// Segments on disk and their sizes, oldest first.
@@ -95,6 +97,7 @@ impl WalRecovery {
             segment_bytes,
             mode: Mode::All,
             salvage: false,
+            salvage_without_ring: false,
             synced_end: None,
             unsearched: segments.len(),
             last_header: (0, 0),
@@ -136,6 +139,23 @@ impl WalRecovery {
     #[must_use]
     pub(crate) fn salvaging(self) -> Self {
         Self { salvage: true, ..self }
+    }
+
+    /// Salvages the partitions with keys if no ring shows whether other nodes can repair them.
+    #[must_use]
+    pub(crate) fn salvaging_without_ring(self) -> Self {
+        Self { salvage_without_ring: true, ..self }
+    }
+
+    /// Whether it recovers everything readable of a partition, unless that is spared.
+    fn salvages(&self, partition: PartitionId) -> bool {
+        let lacks_ring = || self.may_load() && self.ring_chunk() == Poll::Ready(None);
+        self.salvage || (self.salvage_without_ring && partition.has_keys() && lacks_ring())
+    }
+
+    /// The partitions that have entries behind a gap. Call it once [`Self::ring_chunk`] is ready.
+    pub(crate) fn with_gaps(&self) -> impl Iterator<Item = PartitionId> {
+        self.partitions.iter().filter(|(_, replay)| replay.has_gap()).map(|(id, _)| *id)
     }
 
     /// Salvages nothing of a partition. Call it as soon as [`Self::ring_chunk`] is ready.
@@ -214,7 +234,7 @@ impl WalRecovery {
                 self.choose_snapshots();
             }
         } else if let Some(snapshot) = self.to_read.pop() {
-            let salvage = self.salvage.then_some(&*file.bytes);
+            let salvage = self.salvages(snapshot.partition).then_some(&*file.bytes);
             let replay = self.partition(snapshot.partition);
             let salvage = salvage.filter(|_| !replay.is_spared);
             let again = (salvage.is_some() && !snapshot.is_whole).then(|| snapshot.again());
@@ -229,11 +249,27 @@ impl WalRecovery {
             let same = all.all(|(id, replay)| load::entries((*id, replay), segment, loader));
             return if same { Ok(()) } else { Err(WalError::Unsteady(wanted)) };
         }
+        self.skip_missing_snapshots();
         if self.mode == Mode::All && self.wants().is_none() {
             self.new_damage = Some(self.apply_damage());
-            self.partitions.values_mut().for_each(|replay| replay.choose_entries(self.salvage));
+            for partition in self.partitions.keys().copied().collect::<Vec<_>>() {
+                let salvage = self.salvages(partition);
+                self.partition(partition).choose_entries(salvage);
+            }
         }
         Ok(())
+    }
+
+    /// Only salvage reads a missing snapshot, as one without readable chunks.
+    fn skip_missing_snapshots(&mut self) {
+        while let Some(next) = self.to_read.last() {
+            let file = next.file.file_id(next.partition);
+            if self.snapshots.contains(&file) || self.salvages(next.partition) {
+                return;
+            }
+            self.events.push(Event::Damaged { file, offset: 0 });
+            self.to_read.pop();
+        }
     }
 
     /// Whether a [`Loader`] may take partitions.
@@ -523,14 +559,7 @@ impl WalRecovery {
             return;
         }
         for (&partition, replay) in self.partitions.iter().rev() {
-            let Some(snapshot) = replay.snapshot else { continue };
-            let file = snapshot.file_id(partition);
-            // Salvage also reads a missing snapshot, as one without readable chunks.
-            if self.salvage || self.snapshots.contains(&file) {
-                self.to_read.push(SnapshotLoad::new(partition, snapshot));
-            } else {
-                self.events.push(Event::Damaged { file, offset: 0 });
-            }
+            self.to_read.extend(replay.snapshot.map(|file| SnapshotLoad::new(partition, file)));
         }
         // The ring comes first, because it says what the other partitions are.
         self.to_read.sort_by_key(|snapshot| snapshot.partition == PartitionId::RING_COPY);

@@ -125,6 +125,13 @@ impl PartitionReplay {
         (snapshot, contiguous)
     }
 
+    /// Whether entries are missing before its last one.
+    pub(super) fn has_gap(&self) -> bool {
+        let ((before, _), contiguous) = self.entries();
+        let joined = contiguous.last().map_or(before, |entry| entry.index);
+        self.entries.last().is_some_and(|last| last.index > joined)
+    }
+
     pub(super) fn outline(&self) -> Outline {
         let ((before, _), entries) = self.entries();
         let terms = entries.map(|entry| entry.term).collect();

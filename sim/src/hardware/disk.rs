@@ -95,6 +95,8 @@ pub(crate) enum Damage {
     /// The file is an old copy: its later part is missing. The newest segment may have zeros there,
     /// or be missing as a whole.
     OldCopy,
+    /// Some bits flip in the file of the ring, and in another file of that engine.
+    RotWithRing,
     /// All files are gone.
     Wiped,
     /// All files are as they were at the last copy.
@@ -125,6 +127,7 @@ impl Damage {
             Self::Unreadable => "unreadable",
             Self::UnreadablePart => "unreadable-part",
             Self::OldCopy => "old-copy",
+            Self::RotWithRing => "rot-with-ring",
             Self::Wiped => "wiped",
             Self::PutBack => "put-back",
             Self::Swapped => "swapped",
@@ -304,13 +307,8 @@ impl Disk {
         self.copied_end = present_end;
     }
 
-    /// Damages some file, at a place where recovery can tell damage from a torn tail. Returns the
-    /// file and offset; `None` if there is no such place.
-    pub(crate) fn damage(&mut self, how: Damage, rng: &mut Rng) -> Option<(FileId, u64)> {
-        self.damage_one_of(how, rng, |_| true)
-    }
-
-    /// The same, among some of the files.
+    /// Damages one of the wanted files, at a place where recovery can tell damage from a torn tail.
+    /// Returns the file and offset; `None` if there is no such place.
     pub(crate) fn damage_one_of(
         &mut self,
         how: Damage,
@@ -498,7 +496,7 @@ impl File {
         let sector = at - at % SECTOR;
         let end = (sector + SECTOR).min(reach);
         match how {
-            Damage::Rot => {
+            Damage::Rot | Damage::RotWithRing => {
                 for _ in 0..=rng.up_to(3) {
                     let byte = rng.between(sector as u64, end as u64 - 1) as usize;
                     self.durable[byte] ^= 1 << rng.up_to(7);

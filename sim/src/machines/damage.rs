@@ -1,6 +1,6 @@
 //! Damage to disks, and when it counts as repaired.
 
-use driftless_core::{EngineId, NodeId, PartitionId};
+use driftless_core::{EngineId, FileId, NodeId, PartitionId};
 
 use crate::check::{Checkers, Moment};
 use crate::hardware::disk::{Damage, Disk};
@@ -10,6 +10,24 @@ use crate::machines::{Context, Machines};
 use crate::options::Options;
 use crate::trace::{Kind, Party, tell};
 
+/// The files of which damage may hit one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Files {
+    Any,
+    Segments,
+    Snapshots(PartitionId),
+}
+
+impl Files {
+    fn contain(self, file: FileId) -> bool {
+        match (self, file) {
+            (Self::Any, _) | (Self::Segments, FileId::Segment(_)) => true,
+            (Self::Snapshots(id), FileId::Snapshot { partition, .. }) => partition == id,
+            _ => false,
+        }
+    }
+}
+
 impl Context<'_> {
     /// A node may have lost bytes that it had reported as durable.
     pub(crate) fn eventual_disk_lost(&mut self, node: usize) {
@@ -17,7 +35,7 @@ impl Context<'_> {
     }
 
     /// Damages a disk of a node whose process does not run.
-    pub(crate) fn damage_disk(&mut self, node: usize, how: Damage) {
+    pub(crate) fn damage_disk(&mut self, node: usize, how: Damage, files: Files) {
         assert!(!self.machines.nodes[node].up, "disks are read at a start only");
         self.machines.nodes[node].sync_disks(&mut self.machines.pool);
         if Damage::WHOLE.contains(&how) {
@@ -25,9 +43,27 @@ impl Context<'_> {
             return;
         }
         let rng = self.machines.streams.of(Concern::Damage(node));
-        let thread = rng.up_to(u64::from(self.options.engines) - 1) as usize;
+        let any = rng.up_to(u64::from(self.options.engines) - 1) as usize;
+        let thread =
+            if let Files::Snapshots(id) = files { self.machines.engine_of(id) } else { any };
+        let is_ring = |file| Files::Snapshots(PartitionId::RING_COPY).contain(file);
+        let with_ring = how == Damage::RotWithRing;
+        if with_ring {
+            self.damage_file((node, thread), how, is_ring);
+        }
+        let is_wanted = |file| files.contain(file) && !(with_ring && is_ring(file));
+        self.damage_file((node, thread), how, is_wanted);
+    }
+
+    fn damage_file(
+        &mut self,
+        (node, thread): (usize, usize),
+        how: Damage,
+        is_wanted: impl Fn(FileId) -> bool,
+    ) {
+        let rng = self.machines.streams.of(Concern::Damage(node));
         let disk = &mut self.machines.nodes[node].threads[thread].disk;
-        let Some((file, at)) = disk.damage(how, rng) else { return };
+        let Some((file, at)) = disk.damage_one_of(how, rng, is_wanted) else { return };
         self.findings.disks.iter_mut().for_each(|disks| disks.harmed(node));
         self.machines.nodes[node].damaged = true;
         self.machines.nodes[node].has_lost_disk = true;

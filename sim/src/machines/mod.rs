@@ -4,7 +4,7 @@
 mod addresses;
 mod convergence;
 pub(crate) mod counts;
-mod damage;
+pub(crate) mod damage;
 mod disks;
 mod durable_state;
 mod engines;

@@ -203,6 +203,7 @@ impl Draw<'_> {
             Fault::DiskSlow => return self.hit(node, NodeFault::SlowDisk(span)),
             Fault::SyncError => return self.hit(node, NodeFault::SyncError),
             Fault::NoSpace => return self.hit(node, NodeFault::NoSpace),
+            Fault::Rot if self.target.rngs().plan.chance(1, 2) => Damage::RotWithRing,
             Fault::Rot => Damage::Rot,
             Fault::LostWrite => Damage::LostWrite,
             Fault::Misdirected => Damage::Misdirected,

@@ -119,5 +119,6 @@ impl Parser<'_> {
 
 /// The damage with this name.
 pub(super) fn damage(name: &str) -> Option<Damage> {
-    Damage::ALL.into_iter().chain(Damage::WHOLE).find(|how| how.name() == name)
+    let mut all = Damage::ALL.into_iter().chain([Damage::RotWithRing]).chain(Damage::WHOLE);
+    all.find(|how| how.name() == name)
 }

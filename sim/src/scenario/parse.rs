@@ -1,8 +1,8 @@
 //! Parses the text of a scenario. An error names its line.
 
-use driftless_core::Liveness;
 use driftless_core::headroom::Policy;
 use driftless_core::time::Span;
+use driftless_core::{Liveness, PartitionId};
 
 use super::dialog::step;
 use super::faults::damage;
@@ -11,6 +11,7 @@ use super::syntax::{Action, Expectation, Line, Side, Target};
 use super::{Error, settings};
 use crate::hardware::network::{Links, MAX_NODES, NetworkSettings};
 use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::damage::Files;
 use crate::settings::Value as _;
 use crate::world::{self, Absence, NodeFault, Remedy, Stock, Stop, World};
 
@@ -314,7 +315,9 @@ impl Parser<'_> {
     fn disk(&mut self) -> Parsed<Action> {
         let target = self.target()?;
         let fault = match self.word()?.as_str() {
-            name if let Some(how) = damage(name) => return Ok(Action::Damage { target, how }),
+            name if let Some(how) = damage(name) => {
+                return Ok(Action::Damage { target, how, files: self.files() });
+            }
             "stall" => NodeFault::StallDisk(span(&self.word()?)?),
             "bad-read" => return Ok(on_node(target, World::spoil_next_read)),
             "copy" => NodeFault::CopyDisk,
@@ -423,6 +426,14 @@ impl Parser<'_> {
     fn arrow(&mut self, arrow: &str) -> Parsed<Target> {
         self.expect(arrow)?;
         self.target()
+    }
+
+    /// The end of `disk n1 rot p2` or `disk n1 rot log`.
+    fn files(&mut self) -> Files {
+        if self.optional("log") {
+            return Files::Segments;
+        }
+        self.partition().map_or(Files::Any, |id| Files::Snapshots(PartitionId(id)))
     }
 
     fn partition(&mut self) -> Option<u32> {

@@ -11,6 +11,7 @@ use crate::check::Moment;
 use crate::hardware::disk::Damage;
 use crate::hardware::network::Links;
 use crate::hardware::queue::{MS, SECOND, Time};
+use crate::machines::damage::Files;
 use crate::options::Options;
 use crate::trace::{Kind, Party, Trace};
 use crate::workload::padded;
@@ -173,7 +174,7 @@ impl Runner<'_> {
             }
             Action::Run(span) => self.world.run_until(self.world.now() + span),
             Action::Expect { what, within } => return self.expect(what, *within),
-            Action::Damage { target, how } => self.damage(target, *how)?,
+            Action::Damage { target, how, files } => self.damage(target, *how, *files)?,
             Action::Partition(_) | Action::CopyMessages(..) | Action::Echo { .. } => {
                 self.links(action)?;
             }
@@ -203,12 +204,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn damage(&mut self, target: &Target, how: Damage) -> Result<(), String> {
+    fn damage(&mut self, target: &Target, how: Damage, files: Files) -> Result<(), String> {
         let node = self.node(target)?;
         if self.world.is_up(node) {
             return Err(format!("n{} runs, but disks are read only at a start", node + 1));
         }
-        self.world.damage_disk(node, how);
+        self.world.damage_files(node, how, files);
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use super::dialog::step::Step;
 use super::state::State;
 use crate::hardware::disk::Damage;
 use crate::hardware::queue::Time;
+use crate::machines::damage::Files;
 use crate::options::Options;
 use crate::world::{self, LinkFault, NodeFault, Stock, World};
 
@@ -147,6 +148,7 @@ pub(super) enum Action {
     Damage {
         target: Target,
         how: Damage,
+        files: Files,
     },
     Expect {
         what: Expectation,

@@ -7,6 +7,7 @@ use crate::connections::Clients;
 use crate::hardware::disk::Damage;
 use crate::hardware::network::Links;
 use crate::hardware::queue::Time;
+use crate::machines::damage::Files;
 use crate::nemesis::action::Action;
 use crate::world::World;
 
@@ -43,7 +44,12 @@ impl World {
 
     /// Damages a disk of a node whose process does not run.
     pub(crate) fn damage_disk(&mut self, node: usize, how: Damage) {
-        context!(self).damage_disk(node, how);
+        self.damage_files(node, how, Files::Any);
+    }
+
+    /// The same, among some of its files.
+    pub(crate) fn damage_files(&mut self, node: usize, how: Damage, files: Files) {
+        context!(self).damage_disk(node, how, files);
     }
 
     /// Copies all that is sent on some links for a while, whether it arrives or not.

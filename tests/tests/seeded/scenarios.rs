@@ -138,17 +138,6 @@ fn only_an_exact_expectation_rejects_a_longer_answer() {
     assert_eq!(["9", "exactly 9", "exactly 99"].map(with), [true, false, true]);
 }
 
-/// No file of `scenarios/` can show this, because a start that is refused ends a run.
-#[test]
-fn a_plain_start_without_a_ring_refuses_to_drop_an_only_copy() {
-    for (name, partition) in [("only_copy_without_a_ring", 1), ("later_copy_without_a_ring", 2)] {
-        let text = read(format!("scenarios/planted/{name}.scn"));
-        let failed = play(false, &text.replace("accept-loss all", "restart all"));
-        let refusal = format!("node 3 does not recover: Lost(PartitionId({partition}))");
-        assert!(failed.as_ref().is_err_and(|what| what.contains(&refusal)), "{name}: {failed:?}");
-    }
-}
-
 #[test]
 fn a_scenario_can_fail() {
     for unmet in ["c1 says 2", "reached KeysEvicted", "reached ScriptMissing"] {

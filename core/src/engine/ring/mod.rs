@@ -85,6 +85,15 @@ impl RingFollower {
         self.saving.iter().chain(&self.next).any(|ring| ring.epoch() == current.epoch())
     }
 
+    /// A replica with holes that has waited for this ring, and that no other node can repair.
+    fn lost_in(&self, ring: &Ring, me: NodeId) -> Option<PartitionId> {
+        let is_only = |id| {
+            if ring.is_eventual(id) { ring.holds_alone(me, id) } else { ring.votes_alone(me, id) }
+        };
+        let with_holes = self.leftovers.iter().filter(|(_, copy)| copy.has_holes());
+        with_holes.map(|(id, _)| *id).find(|id| ring.has(*id) && is_only(*id))
+    }
+
     fn newest(&self, context: &Context<'_>) -> Epoch {
         self.next.as_ref().or(self.saving.as_ref()).unwrap_or(context.ring).epoch()
     }
@@ -306,9 +315,16 @@ impl Engine {
         if ring.epoch() > Epoch(0) { ring.level() } else { ring.stored_level() }
     }
 
-    /// A ring is on disk: the engine follows it from now on.
+    /// A ring is on disk: the engine follows it from now on, unless a start with it would fail.
     pub(super) fn adopt_ring(&mut self, out: &mut Outputs) {
-        let ring = self.ring.saving.take().expect("a ring was written");
+        let ring = self.ring.saving.clone().expect("a ring was written");
+        let config = &self.shared.config;
+        if !config.accept_loss
+            && let Some(partition) = self.ring.lost_in(&ring, config.node)
+        {
+            return out.events.push(Event::Lost { partition });
+        }
+        self.ring.saving = None;
         out.events.push(Event::RingChanged { epoch: ring.epoch() });
         let before = core::mem::replace(&mut self.shared.ring, ring);
         self.compare_with_ring(Some(&before), out);

@@ -94,7 +94,8 @@ fn damage_stays_below_the_synced_length_that_a_later_write_recorded() {
                     disk.synced(&mut pool, file);
                 }
             }
-            let (file, at) = disk.damage(how, &mut rng(seed)).expect("there is data");
+            let (file, at) =
+                disk.damage_one_of(how, &mut rng(seed), |_| true).expect("there is data");
             let whole = matches!(how, Damage::Unreadable | Damage::OldCopy);
             assert!(!whole || file == FileId::Segment(1), "{how:?} of the newest segment");
             if how == Damage::UnreadablePart {

@@ -39,7 +39,7 @@ pub(in crate::world) fn accept_loss(world: &mut World) {
     let ring = Arc::clone(world.machines.rings.newest());
     world.machines.rings = first_rings(&world.options, &world.machines.placement);
     let how = Damage::ALL[world.machines.rngs.plan.index(Damage::ALL.len())];
-    world.damage_disk(0, how);
+    world.damage_disk(0, if how == Damage::Rot { Damage::RotWithRing } else { how });
     damage_eventual_snapshot(world, &ring);
     world.machines.nodes[0].accepts_loss = true;
     world.start(0);

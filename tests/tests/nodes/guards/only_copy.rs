@@ -33,14 +33,26 @@ fn write(cluster: &Cluster, keys: Range<usize>) {
     keys.for_each(|key| client.set(key, value(key)).unwrap());
 }
 
-/// Flips a bit of a value in the log of the first node.
-fn damage(cluster: &Cluster, key: usize) {
-    let file = cluster.data_dir(0).join("engine-0/segment-1.log");
+/// Flips a bit of a value in the log of a node.
+fn damage(cluster: &Cluster, node: usize, key: usize) {
+    let file = cluster.data_dir(node).join("engine-0/segment-1.log");
     let value = value(key);
     let mut bytes = fs::read(&file).unwrap();
     let at = bytes.windows(value.len()).position(|it| it == value.as_bytes()).unwrap();
     bytes[at] ^= 1;
     fs::write(file, bytes).unwrap();
+}
+
+/// Flips a bit in each file of the ring.
+fn damage_ring(cluster: &Cluster, node: usize) {
+    let prefix = format!("snapshot-{}-", u32::MAX);
+    for entry in fs::read_dir(cluster.data_dir(node).join("engine-0")).unwrap().flatten() {
+        if entry.file_name().to_string_lossy().starts_with(&prefix) {
+            let mut bytes = fs::read(entry.path()).unwrap();
+            bytes[20] ^= 1;
+            fs::write(entry.path(), bytes).unwrap();
+        }
+    }
 }
 
 fn set_flags(cluster: &mut Cluster, flags: &[&str]) {
@@ -73,7 +85,7 @@ fn lost_in_a_move(received: usize) -> Vec<usize> {
     (1..NODES).for_each(|at| cluster.kill(at));
     write(&cluster, received..40);
     cluster.kill(0);
-    damage(&cluster, 5);
+    damage(&cluster, 0, 5);
     let said = cluster.refusal(0);
     assert!(said.contains("--accept-loss"), "{said}");
 
@@ -113,7 +125,7 @@ fn an_accepted_loss_outlasts_a_crash_and_excuses_no_further_damage() {
     let mut cluster = start(&[]);
     write(&cluster, 0..40);
     (0..NODES).for_each(|at| cluster.kill(at));
-    damage(&cluster, 5);
+    damage(&cluster, 0, 5);
     // The node waits for the others, so it makes no snapshot.
     set_flags(&mut cluster, &[PATIENT, &["--accept-loss"]].concat());
     let before = cluster.log(0).len();
@@ -126,7 +138,7 @@ fn an_accepted_loss_outlasts_a_crash_and_excuses_no_further_damage() {
     let log = file("segment-1.log");
     let marker = file("accepted-loss");
     let accepted = fs::read(&log).unwrap();
-    damage(&cluster, 20);
+    damage(&cluster, 0, 20);
     let said = cluster.refusal(0);
     assert!(said.contains("--accept-loss"), "{said}");
 
@@ -137,4 +149,26 @@ fn an_accepted_loss_outlasts_a_crash_and_excuses_no_further_damage() {
     cluster.kill(0);
     cluster.restart(0);
     assert_eq!(missing(&cluster, 0, 0..40), [5]);
+}
+
+#[test]
+fn a_node_without_its_ring_keeps_a_replica_that_has_become_the_only_one() {
+    let mut cluster = Cluster::start(3, &["--partitions=1"]);
+    let founded = ring::settled(&cluster, 1).epoch();
+    let mut client = connect(&cluster.url(0)).unwrap();
+    cmd("RING").arg(&["SET", "factor", "1"]).exec(&mut client).unwrap();
+    let layout = ring::settled(&cluster, founded + 1);
+    let only = (0..3).find(|at| layout.held(*at) == [1]).unwrap();
+    write(&cluster, 0..40);
+    cluster.kill(only);
+    damage(&cluster, only, 5);
+    damage_ring(&cluster, only);
+
+    let said = cluster.refusal(only);
+    assert!(said.contains("partition 1") && said.contains("--accept-loss"), "{said}");
+    assert!(cluster.log(only).contains("damage found in a snapshot"));
+
+    cluster.set_founders(&["--partitions=1", "--accept-loss"]);
+    cluster.restart(only);
+    assert_eq!(missing(&cluster, only, 0..40), [5]);
 }
