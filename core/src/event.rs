@@ -79,9 +79,6 @@ pub enum Event {
     /// The keys of a replica differ from those of its leader at the same index, so it gets the
     /// leader's.
     Diverged { partition: PartitionId, node: NodeId, index: Index },
-    /// The engine has started without a ring, and has now learnt that a damaged replica is the only
-    /// one. The driver stops it, as after [`crate::wal::WalError::Lost`].
-    Lost { partition: PartitionId },
     /// The partition continues without entries and snapshot chunks that were damaged. No other node
     /// has them.
     LossAccepted { partition: PartitionId, entries: u64, chunks: u32 },
@@ -170,6 +167,17 @@ pub struct Flush {
     pub user: String,
     /// The address of the client.
     pub address: String,
+}
+
+impl Event {
+    /// Whether it reports damage to a file that may hold data of a partition.
+    pub(crate) fn may_damage(&self, id: PartitionId) -> bool {
+        match *self {
+            Self::Damaged { file: FileId::Snapshot { partition, .. }, .. } => partition == id,
+            Self::Damaged { file: FileId::Segment(_), .. } => true,
+            _ => false,
+        }
+    }
 }
 
 /// An engine's request to raise the feature level of its cluster.

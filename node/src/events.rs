@@ -81,7 +81,6 @@ events! {
         WARN "damage found in the log" file offset;
     Event::Damaged { file: file @ FileId::Snapshot { .. }, offset } =>
         WARN "damage found in a snapshot" file offset;
-    Event::Lost { partition } => ERROR "has no intact copy of a partition" partition;
     Event::LossAccepted { partition, entries, chunks } =>
         ERROR "starts without data that damage has destroyed" partition entries chunks;
     Event::LeadsUnclean { partition: PartitionId::RING, .. } =>

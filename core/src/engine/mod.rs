@@ -20,6 +20,7 @@ mod large_items;
 mod loading;
 mod log_view;
 mod meter;
+mod only_copies;
 mod partitions;
 mod peers;
 mod prefetch;

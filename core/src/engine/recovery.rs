@@ -20,6 +20,7 @@ use crate::engine::inbound::Inbound;
 use crate::engine::large_items::LargeItems;
 use crate::engine::loading::{Loaded, Loading};
 use crate::engine::meter::Meter;
+use crate::engine::only_copies::OnlyCopies;
 use crate::engine::partitions::rebalance::Strays;
 use crate::engine::partitions::verify::Verifying;
 use crate::engine::partitions::{Partition, Partitions};
@@ -28,8 +29,6 @@ use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
 use crate::engine::users::users_copy::UsersCopy;
 use crate::engine::{Engine, Shared, eventual};
-use crate::event::Event;
-use crate::eventual::is_founded;
 use crate::ids::{Boot, Epoch, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
@@ -84,7 +83,7 @@ impl Recovery {
         config.accept_loss |= config.salvages;
         let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         wal.synced_end = config.synced_end;
-        let wal = if config.accept_loss { wal.salvaging() } else { wal.salvaging_without_ring() };
+        let wal = if config.accept_loss { wal.salvaging() } else { wal };
         let loaded = Loaded::default();
         let salvages_all = config.accept_loss;
         Self {
@@ -173,8 +172,8 @@ impl Recovery {
         // Outlines build no keys.
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
-            if self.begins_with.as_ref().is_some_and(|ring| !is_founded(ring)) {
-                self.loaded.withheld = self.wal.with_gaps().filter(|id| id.has_keys()).collect();
+            if let Some(ring) = &self.begins_with {
+                self.loaded.withheld = OnlyCopies::of(self.config.node, ring, &self.wal).with_gap;
             }
         }
         let Self { config, wal, begins_with, loaded, .. } = self;
@@ -193,9 +192,9 @@ impl Recovery {
         let Some(ring) = self.first_ring() else { return };
         self.salvages_all = false;
         let me = self.config.node;
+        let only_copies = OnlyCopies::of(me, &ring, &self.wal).all;
         for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
-            let awaits_ring = id.has_keys() && !is_founded(&ring);
-            if !ring.votes_alone(me, id) && !awaits_ring {
+            if !ring.votes_alone(me, id) && !only_copies.contains(&id) {
                 self.wal.spare(id);
             }
         }
@@ -227,6 +226,7 @@ impl Recovery {
         assert!(self.needed_for_keys().is_none(), "an engine has all its keys");
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
+        let only_copies = OnlyCopies::of(self.config.node, &ring, &self.wal);
         let Self { config, first, me, seed, wal, mut loaded, .. } = self;
         let mut rng = Rng::new(seed, 1);
         let begin = Beginning {
@@ -240,7 +240,13 @@ impl Recovery {
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);
-        let mut leftovers = await_ring(config.node, &ring, (&mut found, &loaded), &out.events);
+        let mut leftovers = if config.accept_loss {
+            only_copies.await_ring((config.node, &ring), (&mut found, &loaded), &out.events)
+        } else if let Some(id) = only_copies.lost(&out.events) {
+            return Err(WalError::Lost(id));
+        } else {
+            BTreeMap::new()
+        };
         let mut partitions = eventual::recover(
             &ring,
             (&mut found, loaded.eventual),
@@ -270,37 +276,13 @@ impl Recovery {
         partitions.sort_by_key(|partition| partition.id);
         found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && own.was_used());
         leftovers.append(&mut found.partitions);
-        let mut follower = RingFollower::new(me, leftovers);
+        let mut follower = RingFollower::new(me, leftovers, only_copies.known_at);
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
         let config = EngineConfig { accept_loss: self.accepts_later_loss, ..config };
         Ok(assemble(config, (ring, follower, users), rng, partitions, wal, now))
     }
-}
-
-/// Takes the damaged replicas that only a founded ring can judge out of `found`. The ring of the
-/// founders does not show which of them are only copies by now.
-fn await_ring(
-    me: NodeId,
-    ring: &Ring,
-    (found, loaded): (&mut Recovered, &Loaded),
-    events: &[Event],
-) -> BTreeMap<PartitionId, RecoveredPartition> {
-    let is_ring_file = |event: &Event| {
-        let Event::Damaged { file, .. } = event else { return false };
-        matches!(file, FileId::Snapshot { partition: PartitionId::RING_COPY, .. })
-    };
-    let has_lost_ring = events.iter().any(is_ring_file);
-    let waits = |id: PartitionId, own: &RecoveredPartition| {
-        // A deleted replica looks like one that has lost all, but must not lead term 1 again.
-        let is_blank = own.damaged && !own.was_used();
-        let may_be_deleted = has_lost_ring && is_blank && ring.has(id) && ring.holds_alone(me, id);
-        let is_loaded = loaded.consensus.contains_key(&id);
-        may_be_deleted || (own.has_holes() && !is_loaded)
-    };
-    let is_open = |id: PartitionId| id.has_keys() && !is_founded(ring);
-    found.partitions.extract_if(.., |id, own| is_open(*id) && waits(*id, own)).collect()
 }
 
 /// What the disk has of a replica; `None` if the engine starts without it.

@@ -3,8 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::engine::Engine;
+use crate::engine::ring::record::RingRecord;
 use crate::eventual::EventualReplica;
-use crate::ids::{Epoch, Index, PartitionId};
+use crate::ids::{Epoch, Index, PartitionId, Term};
 use crate::outputs::DiskBatch;
 use crate::replica::Replica;
 use crate::wal::Rewrite;
@@ -27,12 +28,12 @@ impl Engine {
     ) -> Result<(), E> {
         let Self { shared, mut partitions, clients, .. } = self;
         let mut new = Rewrite::begin(&shared.wal, perform)?;
-        let epoch = shared.ring.epoch();
-        if epoch > Epoch(0) {
-            new.copy(PartitionId::RING_COPY, Index(epoch.0), &shared.ring.encode())?;
+        if shared.ring.epoch() > Epoch(0) {
+            let record = RingRecord::of(&shared.ring, shared.config.node).encode();
+            new.copy(PartitionId::RING_COPY, record, &shared.ring.encode())?;
         }
         if let Some(users) = clients.users.stored.encode() {
-            new.copy(PartitionId::USERS_COPY, Index(1), &users)?;
+            new.copy(PartitionId::USERS_COPY, (Index(1), Term(0)), &users)?;
         }
         let keeps_lineage = shared.wal.keeps_lineage(shared.ring.level());
         let ids: Vec<PartitionId> = partitions.iter().map(|it| it.id).collect();

@@ -257,6 +257,8 @@ pub struct RecoveredPartition {
     pub entries: Entries,
     /// With salvage, the entries after the first unreadable one, with gaps.
     pub beyond: Entries,
+    /// Whether the file of its snapshot is damaged, and salvage has read it.
+    pub(crate) is_salvaged: bool,
     /// Whether promises may have been lost. A damaged replica must not vote or acknowledge entries,
     /// and cannot rule out that it had an entry it lacks. It stays damaged through restarts until
     /// [`Wal::repaired`].
@@ -266,7 +268,7 @@ pub struct RecoveredPartition {
 impl RecoveredPartition {
     /// Whether any of its data is readable.
     pub(crate) fn has_data(&self) -> bool {
-        self.snapshot.is_some() || !self.entries.is_empty()
+        self.snapshot.is_some() || !self.entries.is_empty() || !self.beyond.is_empty()
     }
 
     /// Whether a replica has used it. Its term shows that even if damage has left no data.
@@ -274,13 +276,8 @@ impl RecoveredPartition {
         self.has_data() || self.hard_state.0 > Term(0)
     }
 
-    /// Whether salvage has skipped chunks of its snapshot.
-    pub(crate) fn has_lost_chunks(&self) -> bool {
-        self.snapshot.iter().flat_map(|(.., chunks)| chunks).any(Vec::is_empty)
-    }
-
-    /// Whether salvage has skipped chunks or entries.
+    /// Whether salvage has read beyond damage.
     pub(crate) fn has_holes(&self) -> bool {
-        self.has_lost_chunks() || !self.beyond.is_empty()
+        self.is_salvaged || !self.beyond.is_empty()
     }
 }

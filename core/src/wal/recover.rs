@@ -7,14 +7,14 @@ use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::load::{self, Loader, NoLoader, SnapshotLoad};
-use super::record::{FIRST_VERSION, Header, Hole, Position, Record, Tail, VERSION};
+use super::record::{FIRST_VERSION, Header, Hole, Position, Record, SnapshotFile, Tail, VERSION};
 use super::replay::{Known, PartitionReplay};
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
 use crate::config::SyncedEnd;
 use crate::event::Event;
-use crate::ids::{Boot, NodeId, PartitionId, Term};
+use crate::ids::{Boot, Index, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 
 /// Recovers the log from its files. The caller feeds them in the order of [`WalRecovery::wants`].
@@ -27,8 +27,6 @@ pub struct WalRecovery {
     mode: Mode,
     /// Whether to recover everything readable, even after gaps.
     salvage: bool,
-    /// Whether to do so for the partitions with keys, if the log has no readable ring.
-    salvage_without_ring: bool,
     /// What the driver has stored beside the log.
     pub(crate) synced_end: Option<SyncedEnd>,
     /// Segments on disk and their sizes, oldest first.
@@ -49,6 +47,9 @@ pub struct WalRecovery {
     fed: usize,
     /// Snapshots to read, the next one last. Filled once all segments are fed.
     to_read: Vec<SnapshotLoad>,
+    /// The snapshot of the ring, and the partitions with a gap. Known at the same time.
+    ring_file: Option<SnapshotFile>,
+    with_gaps: BTreeSet<PartitionId>,
     /// Whether there is new damage. Known once all snapshots are read.
     new_damage: Option<bool>,
     /// Scanned segments whose end is not known yet, oldest first.
@@ -97,7 +98,6 @@ impl WalRecovery {
             segment_bytes,
             mode: Mode::All,
             salvage: false,
-            salvage_without_ring: false,
             synced_end: None,
             unsearched: segments.len(),
             last_header: (0, 0),
@@ -108,6 +108,8 @@ impl WalRecovery {
             snapshots,
             fed: 0,
             to_read: Vec::new(),
+            ring_file: None,
+            with_gaps: BTreeSet::new(),
             new_damage: None,
             unreplayed: Vec::new(),
             replayed: Vec::new(),
@@ -139,23 +141,6 @@ impl WalRecovery {
     #[must_use]
     pub(crate) fn salvaging(self) -> Self {
         Self { salvage: true, ..self }
-    }
-
-    /// Salvages the partitions with keys if no ring shows whether other nodes can repair them.
-    #[must_use]
-    pub(crate) fn salvaging_without_ring(self) -> Self {
-        Self { salvage_without_ring: true, ..self }
-    }
-
-    /// Whether it recovers everything readable of a partition, unless that is spared.
-    fn salvages(&self, partition: PartitionId) -> bool {
-        let lacks_ring = || self.may_load() && self.ring_chunk() == Poll::Ready(None);
-        self.salvage || (self.salvage_without_ring && partition.has_keys() && lacks_ring())
-    }
-
-    /// The partitions that have entries behind a gap. Call it once [`Self::ring_chunk`] is ready.
-    pub(crate) fn with_gaps(&self) -> impl Iterator<Item = PartitionId> {
-        self.partitions.iter().filter(|(_, replay)| replay.has_gap()).map(|(id, _)| *id)
     }
 
     /// Salvages nothing of a partition. Call it as soon as [`Self::ring_chunk`] is ready.
@@ -234,7 +219,7 @@ impl WalRecovery {
                 self.choose_snapshots();
             }
         } else if let Some(snapshot) = self.to_read.pop() {
-            let salvage = self.salvages(snapshot.partition).then_some(&*file.bytes);
+            let salvage = self.salvage.then_some(&*file.bytes);
             let replay = self.partition(snapshot.partition);
             let salvage = salvage.filter(|_| !replay.is_spared);
             let again = (salvage.is_some() && !snapshot.is_whole).then(|| snapshot.again());
@@ -249,27 +234,11 @@ impl WalRecovery {
             let same = all.all(|(id, replay)| load::entries((*id, replay), segment, loader));
             return if same { Ok(()) } else { Err(WalError::Unsteady(wanted)) };
         }
-        self.skip_missing_snapshots();
         if self.mode == Mode::All && self.wants().is_none() {
             self.new_damage = Some(self.apply_damage());
-            for partition in self.partitions.keys().copied().collect::<Vec<_>>() {
-                let salvage = self.salvages(partition);
-                self.partition(partition).choose_entries(salvage);
-            }
+            self.partitions.values_mut().for_each(|replay| replay.choose_entries(self.salvage));
         }
         Ok(())
-    }
-
-    /// Only salvage reads a missing snapshot, as one without readable chunks.
-    fn skip_missing_snapshots(&mut self) {
-        while let Some(next) = self.to_read.last() {
-            let file = next.file.file_id(next.partition);
-            if self.snapshots.contains(&file) || self.salvages(next.partition) {
-                return;
-            }
-            self.events.push(Event::Damaged { file, offset: 0 });
-            self.to_read.pop();
-        }
     }
 
     /// Whether a [`Loader`] may take partitions.
@@ -287,6 +256,21 @@ impl WalRecovery {
         }
         let chunks = self.partitions.get(&ring).and_then(|replay| replay.chunks.as_ref());
         Poll::Ready(chunks.and_then(|chunks| chunks.first()).map(Vec::as_slice))
+    }
+
+    /// The index and term in the record of the ring's snapshot, even if that file is unreadable.
+    pub(crate) fn ring_record(&self) -> Option<(Index, Term)> {
+        self.ring_file.map(|file| (file.index, file.term))
+    }
+
+    /// The partitions that have records.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.partitions.keys().copied()
+    }
+
+    /// The partitions that have entries behind a gap.
+    pub(crate) fn with_gaps(&self) -> &BTreeSet<PartitionId> {
+        &self.with_gaps
     }
 
     /// The last term and vote of each partition in the log.
@@ -558,8 +542,17 @@ impl WalRecovery {
         if self.mode == Mode::HardStates {
             return;
         }
+        self.ring_file = self.partitions.get(&PartitionId::RING_COPY).and_then(|it| it.snapshot);
         for (&partition, replay) in self.partitions.iter().rev() {
-            self.to_read.extend(replay.snapshot.map(|file| SnapshotLoad::new(partition, file)));
+            self.with_gaps.extend(replay.has_gap().then_some(partition));
+            let Some(snapshot) = replay.snapshot else { continue };
+            let file = snapshot.file_id(partition);
+            // Salvage also reads a missing snapshot, as one without readable chunks.
+            if self.salvage || self.snapshots.contains(&file) {
+                self.to_read.push(SnapshotLoad::new(partition, snapshot));
+            } else {
+                self.events.push(Event::Damaged { file, offset: 0 });
+            }
         }
         // The ring comes first, because it says what the other partitions are.
         self.to_read.sort_by_key(|snapshot| snapshot.partition == PartitionId::RING_COPY);

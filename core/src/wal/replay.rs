@@ -214,6 +214,7 @@ impl PartitionReplay {
                 snapshot,
                 entries,
                 beyond,
+                is_salvaged: self.is_salvaged,
                 damaged,
             },
         )

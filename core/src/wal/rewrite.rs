@@ -59,8 +59,13 @@ impl<'a, E> Rewrite<'a, E> {
     }
 
     /// Writes a snapshot of one chunk: the copy of the ring, or of the users.
-    pub(crate) fn copy(&mut self, id: PartitionId, index: Index, bytes: &[u8]) -> Result<(), E> {
-        self.snapshot(id, index, Term(0), |out| {
+    pub(crate) fn copy(
+        &mut self,
+        id: PartitionId,
+        (index, term): (Index, Term),
+        bytes: &[u8],
+    ) -> Result<(), E> {
+        self.snapshot(id, index, term, |out| {
             out.extend_from_slice(bytes);
             true
         })?;

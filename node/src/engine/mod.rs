@@ -31,7 +31,6 @@ use std::task::{Context, Poll, Waker};
 
 use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Process;
-use driftless_core::wal::WalError;
 use driftless_core::{
     Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
 };
@@ -112,13 +111,12 @@ pub(crate) struct EngineParts {
 }
 
 /// Drives an engine until it has to stop or its disk fails.
-/// The recorder has seen its recovery. `refusal` makes the error for a problem with its files.
+/// The recorder has seen its recovery.
 pub(crate) async fn drive(
     parts: EngineParts,
     recorder: Recorder,
     mut loss: AcceptedLoss,
     threads: IoThreads,
-    refusal: impl Fn(String) -> NodeError,
 ) -> Result<(), NodeError> {
     let mut driver = Driver::new(parts, recorder, threads);
     driver.carry_out();
@@ -135,16 +133,8 @@ pub(crate) async fn drive(
             let before = driver.measure_turn(None);
             driver.take_turn(now);
             driver.batching.note_turn(&driver.out.disk, &driver.engine.counts(), now.mono);
-            for event in &driver.out.events {
-                match *event {
-                    Event::RingChanged { .. } => {
-                        driver.links.check_member(driver.id, driver.engine.ring())?;
-                    }
-                    Event::Lost { partition } => {
-                        return Err(refusal(recover::explain(&WalError::Lost(partition))));
-                    }
-                    _ => {}
-                }
+            if driver.out.events.iter().any(|event| matches!(event, Event::RingChanged { .. })) {
+                driver.links.check_member(driver.id, driver.engine.ring())?;
             }
             driver.carry_out();
             driver.measure_turn(before);

@@ -257,7 +257,7 @@ impl StartingEngine {
             links,
             peer_silence: Span(2 * settings.timing.election_timeout.0),
         };
-        Box::pin(drive(parts, self.recorder, loss, self.io_threads, refusal)).await
+        Box::pin(drive(parts, self.recorder, loss, self.io_threads)).await
     }
 }
 

@@ -49,7 +49,11 @@ impl Context<'_> {
         let is_ring = |file| Files::Snapshots(PartitionId::RING_COPY).contain(file);
         let with_ring = how == Damage::RotWithRing;
         if with_ring {
-            self.damage_file((node, thread), how, is_ring);
+            // The file of an earlier ring may still be there.
+            let listing = self.machines.nodes[node].threads[thread].disk.listing();
+            for (ring, _) in listing.into_iter().filter(|(file, _)| is_ring(*file)) {
+                self.damage_file((node, thread), how, |file| file == ring);
+            }
         }
         let is_wanted = |file| files.contain(file) && !(with_ring && is_ring(file));
         self.damage_file((node, thread), how, is_wanted);

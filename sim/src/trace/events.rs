@@ -63,7 +63,6 @@ fn partition_of(event: &Event) -> Option<PartitionId> {
         | Event::SnapshotInstalled { partition, .. }
         | Event::SnapshotSending { partition, .. }
         | Event::Diverged { partition, .. }
-        | Event::Lost { partition }
         | Event::LossAccepted { partition, .. }
         | Event::LeadsUnclean { partition, .. }
         | Event::Contradicted { partition, .. }
@@ -152,7 +151,6 @@ fn describe(event: &Event) -> String {
         Event::Diverged { partition, node, index } => {
             format!("p{} differs from n{} at {}", partition.0, node.0, index.0)
         }
-        Event::Lost { partition } => format!("p{} has no intact copy", partition.0),
         Event::LossAccepted { partition, entries, chunks } => {
             format!("p{} continues without {entries} entries and {chunks} chunks", partition.0)
         }

@@ -138,6 +138,24 @@ fn only_an_exact_expectation_rejects_a_longer_answer() {
     assert_eq!(["9", "exactly 9", "exactly 99"].map(with), [true, false, true]);
 }
 
+/// No file of `scenarios/` can show this, because a start that is refused ends a run.
+#[test]
+fn a_plain_start_without_a_ring_refuses_to_drop_an_only_copy() {
+    let stories = [
+        ("only_copy_without_a_ring", 1),
+        ("later_copy_without_a_ring", 2),
+        ("lowered_factor_without_a_ring", 1),
+        ("lowered_factor_and_a_gap", 1),
+        ("eventual_only_copy_without_a_ring", 2),
+    ];
+    for (name, partition) in stories {
+        let text = read(format!("scenarios/planted/{name}.scn"));
+        let failed = play(false, &text.replace("\naccept-loss ", "\nrestart "));
+        let refusal = format!("does not recover: Lost(PartitionId({partition}))");
+        assert!(failed.as_ref().is_err_and(|what| what.contains(&refusal)), "{name}: {failed:?}");
+    }
+}
+
 #[test]
 fn a_scenario_can_fail() {
     for unmet in ["c1 says 2", "reached KeysEvicted", "reached ScriptMissing"] {

@@ -9,6 +9,7 @@
 mod closing;
 mod coordinator;
 pub(super) mod planner;
+pub(super) mod record;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -22,7 +23,7 @@ use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
-use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
+use crate::ids::{EngineId, Epoch, NodeId, PartitionId};
 use crate::message::{self, Message};
 use crate::outputs::Outputs;
 use crate::replica::Replica;
@@ -30,6 +31,7 @@ use crate::replica::forwarding::FormerReceivers;
 use crate::ring::{Change, Level, Member, Ring, Silent, Space};
 use crate::time::{Instant, Span};
 use crate::wal::RecoveredPartition;
+use record::{RingRecord, is_only_copy};
 
 /// The engine that has partition 0.
 pub(super) const FIRST: EngineId = EngineId(0);
@@ -53,6 +55,8 @@ pub(super) struct RingFollower {
     /// Partitions that the log has, and the ring lacks. Either the ring has dropped them, or damage
     /// has left an older ring.
     leftovers: BTreeMap<PartitionId, RecoveredPartition>,
+    /// The epoch of the ring at the start, even of a lost one, if this node had an only copy there.
+    only_copy_at: Epoch,
     pub(super) former: FormerReceivers,
     /// Commands for partitions of a ring that is not on disk yet, from engines with a faster disk.
     /// The limits of their clients bound them.
@@ -62,9 +66,25 @@ pub(super) struct RingFollower {
 }
 
 impl RingFollower {
-    pub(super) fn new(me: Member, leftovers: BTreeMap<PartitionId, RecoveredPartition>) -> Self {
+    pub(super) fn new(
+        me: Member,
+        leftovers: BTreeMap<PartitionId, RecoveredPartition>,
+        only_copy_at: Epoch,
+    ) -> Self {
         let (saving, next, ask_at, askers, unsettled, former, early, reports) = <_>::default();
-        Self { me, saving, next, ask_at, askers, unsettled, leftovers, former, early, reports }
+        Self {
+            me,
+            saving,
+            next,
+            ask_at,
+            askers,
+            unsettled,
+            leftovers,
+            only_copy_at,
+            former,
+            early,
+            reports,
+        }
     }
 
     /// The disk is an old copy, so the replicas that wait for their ring may lack promises too.
@@ -83,15 +103,6 @@ impl RingFollower {
     /// Whether the ring of [`Self::save_again`] is not on disk yet.
     pub(super) fn is_saving_again(&self, current: &Ring) -> bool {
         self.saving.iter().chain(&self.next).any(|ring| ring.epoch() == current.epoch())
-    }
-
-    /// A replica with holes that has waited for this ring, and that no other node can repair.
-    fn lost_in(&self, ring: &Ring, me: NodeId) -> Option<PartitionId> {
-        let is_only = |id| {
-            if ring.is_eventual(id) { ring.holds_alone(me, id) } else { ring.votes_alone(me, id) }
-        };
-        let with_holes = self.leftovers.iter().filter(|(_, copy)| copy.has_holes());
-        with_holes.map(|(id, _)| *id).find(|id| ring.has(*id) && is_only(*id))
     }
 
     fn newest(&self, context: &Context<'_>) -> Epoch {
@@ -154,11 +165,18 @@ impl RingFollower {
 
     /// Takes a ring, if it is newer.
     pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
-        if ring.epoch() > self.newest(context) {
+        if ring.epoch() > self.newest(context) && !self.may_misjudge(&ring) {
             pass_on(&ring, context);
             self.next = Some(ring);
             self.ask_at = Instant(0);
         }
+    }
+
+    /// Whether a ring is older than the lost one, and would give up a salvaged replica.
+    fn may_misjudge(&self, ring: &Ring) -> bool {
+        let is_shared = |id| ring.has(id) && !is_only_copy(id, self.me.node, ring);
+        let mut salvaged = self.leftovers.iter().filter(|(_, copy)| copy.has_holes());
+        ring.epoch() < self.only_copy_at && salvaged.any(|(id, _)| is_shared(*id))
     }
 
     /// Writes the newest ring to the disk, unless an earlier one is on its way.
@@ -174,7 +192,8 @@ impl RingFollower {
         }
         let id = PartitionId::RING_COPY;
         let disk = &mut context.out.disk;
-        context.wal.begin_snapshot(id, Index(ring.epoch().0), Term(0), true);
+        let (index, term) = RingRecord::of(&ring, context.config.node).encode();
+        context.wal.begin_snapshot(id, index, term, true);
         context.wal.snapshot_chunk(id, &ring.encode(), disk);
         context.wal.end_snapshot(id, false, disk);
         self.saving = Some(ring);
@@ -315,16 +334,9 @@ impl Engine {
         if ring.epoch() > Epoch(0) { ring.level() } else { ring.stored_level() }
     }
 
-    /// A ring is on disk: the engine follows it from now on, unless a start with it would fail.
+    /// A ring is on disk: the engine follows it from now on.
     pub(super) fn adopt_ring(&mut self, out: &mut Outputs) {
-        let ring = self.ring.saving.clone().expect("a ring was written");
-        let config = &self.shared.config;
-        if !config.accept_loss
-            && let Some(partition) = self.ring.lost_in(&ring, config.node)
-        {
-            return out.events.push(Event::Lost { partition });
-        }
-        self.ring.saving = None;
+        let ring = self.ring.saving.take().expect("a ring was written");
         out.events.push(Event::RingChanged { epoch: ring.epoch() });
         let before = core::mem::replace(&mut self.shared.ring, ring);
         self.compare_with_ring(Some(&before), out);

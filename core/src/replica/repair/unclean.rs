@@ -2,7 +2,6 @@
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::outputs::FileId;
 use crate::replica::base::Base;
 use crate::replica::recover::Loss;
 use crate::ring::{NodeRole, State};
@@ -19,11 +18,7 @@ impl Base {
 
     /// Takes the events of recovery, which show whether files of this replica are damaged.
     pub(crate) fn note_damaged_files(&mut self, events: &[Event]) {
-        self.raft.has_damaged_files = events.iter().any(|event| match *event {
-            Event::Damaged { file: FileId::Snapshot { partition, .. }, .. } => partition == self.id,
-            Event::Damaged { file: FileId::Segment(_), .. } => true,
-            _ => false,
-        });
+        self.raft.has_damaged_files = events.iter().any(|event| event.may_damage(self.id));
     }
 
     /// This replica has won an unclean election, and has added no entry yet.

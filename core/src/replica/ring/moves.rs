@@ -80,7 +80,7 @@ impl Replica {
     ) -> Self {
         // Recovery has salvaged it, not knowing of other replicas. Half a snapshot would pass for a
         // whole copy among those.
-        if found.has_lost_chunks() && !context.ring.votes_alone(context.config.node, id) {
+        if found.is_salvaged && !context.ring.votes_alone(context.config.node, id) {
             context.wal.drop_data(id, &mut context.out.disk);
             let hard_state = found.hard_state;
             found = RecoveredPartition { hard_state, damaged: true, ..<_>::default() };

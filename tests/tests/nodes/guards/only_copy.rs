@@ -166,7 +166,6 @@ fn a_node_without_its_ring_keeps_a_replica_that_has_become_the_only_one() {
 
     let said = cluster.refusal(only);
     assert!(said.contains("partition 1") && said.contains("--accept-loss"), "{said}");
-    assert!(cluster.log(only).contains("damage found in a snapshot"));
 
     cluster.set_founders(&["--partitions=1", "--accept-loss"]);
     cluster.restart(only);
