@@ -16,7 +16,7 @@ use crate::wal::{Loader, LoggedEntry};
 pub(super) struct Loaded {
     pub(super) consensus: BTreeMap<PartitionId, replica::Restore>,
     pub(super) eventual: BTreeMap<PartitionId, eventual::Restore>,
-    /// Partitions that wait for a founded ring, and so are not built yet.
+    /// Partitions that wait for a newer ring, and so are not built yet.
     pub(super) withheld: BTreeSet<PartitionId>,
     pub(super) gauge: Gauge,
 }

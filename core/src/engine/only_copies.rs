@@ -1,11 +1,12 @@
-//! The replicas that a start without a founded ring must not give up.
+//! The replicas that a start without its last ring must not give up.
 //!
-//! Such a start has the ring of the founders, which does not show what has become an only copy.
+//! Such a start has the ring of the founders, or an old one from a peer. Neither shows what has
+//! become an only copy since.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::loading::Loaded;
-use crate::engine::ring::record::RingRecord;
+use crate::engine::ring::record;
 use crate::event::Event;
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::outputs::FileId;
@@ -18,23 +19,24 @@ pub(super) struct OnlyCopies {
     pub(super) all: BTreeSet<PartitionId>,
     /// Those that have entries behind a gap.
     pub(super) with_gap: BTreeSet<PartitionId>,
-    /// The epoch of the last ring of this node, if it had an only copy there.
+    /// The last epoch in which this node has had an only copy, or 0.
     pub(super) known_at: Epoch,
 }
 
 impl OnlyCopies {
-    /// `ring` is the one that the engine begins with. There are none if it is founded.
+    /// `ring` is the one that the engine begins with. Those that it shows are left out.
     pub(super) fn of(me: NodeId, ring: &Ring, wal: &WalRecovery) -> Self {
-        let record = wal.ring_record().map(RingRecord::decode).filter(|it| it.has_only_copy);
+        let known_at = wal.ring_term().map_or(Epoch(0), record::only_copy_at);
+        let is_outdated = ring.epoch() < known_at;
         // Damage may have destroyed that record too.
         let is_sole_founder = ring.holds_alone(me, PartitionId::RING);
-        let began_alone = is_sole_founder || ring.settings().factor == Some(1);
-        let is_unknown = |id| ring.epoch() == Epoch(0) && !ring.holds_alone(me, id);
-        let may_be_only = |id| record.is_some() || (began_alone && !ring.holds(me, id));
-        let with_keys = wal.partitions().filter(|id| id.has_keys());
-        let all: BTreeSet<_> = with_keys.filter(|id| is_unknown(*id) && may_be_only(*id)).collect();
+        let has_one_copy = is_sole_founder || ring.settings().factor == Some(1);
+        let began_alone = ring.epoch() == Epoch(0) && has_one_copy;
+        let may_be_only = |id| is_outdated || (began_alone && !ring.holds(me, id));
+        let unshown = wal.partitions().filter(|id| id.has_keys() && !ring.holds_alone(me, *id));
+        let all: BTreeSet<_> = unshown.filter(|id| may_be_only(*id)).collect();
         let with_gap = all.intersection(wal.with_gaps()).copied().collect();
-        Self { all, with_gap, known_at: record.map_or(Epoch(0), |it| it.epoch) }
+        Self { all, with_gap, known_at }
     }
 
     /// One of them that a start without an accepted loss would take keys from.
@@ -43,7 +45,7 @@ impl OnlyCopies {
         self.all.iter().copied().rfind(|id| is_hit(*id) || self.with_gap.contains(id))
     }
 
-    /// Takes the damaged replicas whose loss only a founded ring can judge out of `found`.
+    /// Takes the damaged replicas whose loss only a newer ring can judge out of `found`.
     pub(super) fn await_ring(
         &self,
         (me, ring): (NodeId, &Ring),

@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use crate::engine::Engine;
-use crate::engine::ring::record::RingRecord;
 use crate::eventual::EventualReplica;
 use crate::ids::{Epoch, Index, PartitionId, Term};
 use crate::outputs::DiskBatch;
@@ -26,11 +25,10 @@ impl Engine {
         self,
         perform: &mut dyn FnMut(&DiskBatch) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Self { shared, mut partitions, clients, .. } = self;
+        let Self { shared, mut partitions, clients, ring, .. } = self;
         let mut new = Rewrite::begin(&shared.wal, perform)?;
         if shared.ring.epoch() > Epoch(0) {
-            let record = RingRecord::of(&shared.ring, shared.config.node).encode();
-            new.copy(PartitionId::RING_COPY, record, &shared.ring.encode())?;
+            new.copy(PartitionId::RING_COPY, ring.record_of(&shared.ring), &shared.ring.encode())?;
         }
         if let Some(users) = clients.users.stored.encode() {
             new.copy(PartitionId::USERS_COPY, (Index(1), Term(0)), &users)?;

@@ -7,14 +7,14 @@ use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::load::{self, Loader, NoLoader, SnapshotLoad};
-use super::record::{FIRST_VERSION, Header, Hole, Position, Record, SnapshotFile, Tail, VERSION};
+use super::record::{FIRST_VERSION, Header, Hole, Position, Record, Tail, VERSION};
 use super::replay::{Known, PartitionReplay};
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
 use crate::config::SyncedEnd;
 use crate::event::Event;
-use crate::ids::{Boot, Index, NodeId, PartitionId, Term};
+use crate::ids::{Boot, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 
 /// Recovers the log from its files. The caller feeds them in the order of [`WalRecovery::wants`].
@@ -47,8 +47,8 @@ pub struct WalRecovery {
     fed: usize,
     /// Snapshots to read, the next one last. Filled once all segments are fed.
     to_read: Vec<SnapshotLoad>,
-    /// The snapshot of the ring, and the partitions with a gap. Known at the same time.
-    ring_file: Option<SnapshotFile>,
+    /// The term of the ring's snapshot, and the partitions with a gap. Known at the same time.
+    ring_term: Option<Term>,
     with_gaps: BTreeSet<PartitionId>,
     /// Whether there is new damage. Known once all snapshots are read.
     new_damage: Option<bool>,
@@ -108,7 +108,7 @@ impl WalRecovery {
             snapshots,
             fed: 0,
             to_read: Vec::new(),
-            ring_file: None,
+            ring_term: None,
             with_gaps: BTreeSet::new(),
             new_damage: None,
             unreplayed: Vec::new(),
@@ -258,9 +258,9 @@ impl WalRecovery {
         Poll::Ready(chunks.and_then(|chunks| chunks.first()).map(Vec::as_slice))
     }
 
-    /// The index and term in the record of the ring's snapshot, even if that file is unreadable.
-    pub(crate) fn ring_record(&self) -> Option<(Index, Term)> {
-        self.ring_file.map(|file| (file.index, file.term))
+    /// The term in the record of the ring's snapshot, even if that file is unreadable.
+    pub(crate) fn ring_term(&self) -> Option<Term> {
+        self.ring_term
     }
 
     /// The partitions that have records.
@@ -542,7 +542,8 @@ impl WalRecovery {
         if self.mode == Mode::HardStates {
             return;
         }
-        self.ring_file = self.partitions.get(&PartitionId::RING_COPY).and_then(|it| it.snapshot);
+        let ring = self.partitions.get(&PartitionId::RING_COPY).and_then(|it| it.snapshot);
+        self.ring_term = ring.map(|file| file.term);
         for (&partition, replay) in self.partitions.iter().rev() {
             self.with_gaps.extend(replay.has_gap().then_some(partition));
             let Some(snapshot) = replay.snapshot else { continue };

@@ -23,7 +23,7 @@ use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
-use crate::ids::{EngineId, Epoch, NodeId, PartitionId};
+use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
 use crate::outputs::Outputs;
 use crate::replica::Replica;
@@ -31,7 +31,7 @@ use crate::replica::forwarding::FormerReceivers;
 use crate::ring::{Change, Level, Member, Ring, Silent, Space};
 use crate::time::{Instant, Span};
 use crate::wal::RecoveredPartition;
-use record::{RingRecord, is_only_copy};
+use record::is_only_copy;
 
 /// The engine that has partition 0.
 pub(super) const FIRST: EngineId = EngineId(0);
@@ -55,7 +55,7 @@ pub(super) struct RingFollower {
     /// Partitions that the log has, and the ring lacks. Either the ring has dropped them, or damage
     /// has left an older ring.
     leftovers: BTreeMap<PartitionId, RecoveredPartition>,
-    /// The epoch of the ring at the start, even of a lost one, if this node had an only copy there.
+    /// The last epoch with an only copy here, as the log had it at the start.
     only_copy_at: Epoch,
     pub(super) former: FormerReceivers,
     /// Commands for partitions of a ring that is not on disk yet, from engines with a faster disk.
@@ -165,18 +165,24 @@ impl RingFollower {
 
     /// Takes a ring, if it is newer.
     pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
-        if ring.epoch() > self.newest(context) && !self.may_misjudge(&ring) {
+        if ring.epoch() > self.newest(context) {
             pass_on(&ring, context);
             self.next = Some(ring);
             self.ask_at = Instant(0);
         }
     }
 
-    /// Whether a ring is older than the lost one, and would give up a salvaged replica.
-    fn may_misjudge(&self, ring: &Ring) -> bool {
-        let is_shared = |id| ring.has(id) && !is_only_copy(id, self.me.node, ring);
-        let mut salvaged = self.leftovers.iter().filter(|(_, copy)| copy.has_holes());
-        ring.epoch() < self.only_copy_at && salvaged.any(|(id, _)| is_shared(*id))
+    /// The index and the term for the record of a ring.
+    pub(super) fn record_of(&self, ring: &Ring) -> (Index, Term) {
+        record::encode(ring, self.me.node, self.only_copy_at)
+    }
+
+    /// Whether a leftover has to stay as it is, until a newer ring says what it is.
+    fn must_wait(&self, id: PartitionId, ring: &Ring) -> bool {
+        // A ring from before the lost one may show copies that are gone by now.
+        let is_outdated = ring.epoch() < self.only_copy_at;
+        let is_clear = || ring.has_dropped(id) || is_only_copy(id, self.me.node, ring);
+        ring.epoch() == Epoch(0) || (is_outdated && !is_clear())
     }
 
     /// Writes the newest ring to the disk, unless an earlier one is on its way.
@@ -192,7 +198,7 @@ impl RingFollower {
         }
         let id = PartitionId::RING_COPY;
         let disk = &mut context.out.disk;
-        let (index, term) = RingRecord::of(&ring, context.config.node).encode();
+        let (index, term) = self.record_of(&ring);
         context.wal.begin_snapshot(id, index, term, true);
         context.wal.snapshot_chunk(id, &ring.encode(), disk);
         context.wal.end_snapshot(id, false, disk);
@@ -204,11 +210,10 @@ impl RingFollower {
         let ring = context.ring;
         let me = context.config.node;
         let is_known = |id| ring.has_dropped(id) || (ring.has(id) && !ring.is_eventual(id));
-        // The ring of the founders may not show the replicas of this node.
-        let is_founded = ring.epoch() > Epoch(0);
-        let useless = |id| is_founded && is_known(id) && !ring.holds(me, id);
-        let idle = self.leftovers.extract_if(.., |id, _| useless(*id) && context.wal.is_idle(*id));
-        for (id, _) in idle.collect::<Vec<_>>() {
+        let is_useless = |id| !self.must_wait(id, ring) && is_known(id) && !ring.holds(me, id);
+        let useless = self.leftovers.keys().copied().filter(|id| is_useless(*id));
+        for id in useless.filter(|id| context.wal.is_idle(*id)).collect::<Vec<_>>() {
+            self.leftovers.remove(&id);
             context.wal.clear(id, &mut context.out.disk);
         }
         for &id in &self.unsettled {
@@ -244,8 +249,7 @@ impl RingFollower {
         }
         match &mut partition.replica {
             None if context.ring.holds(context.config.node, id) => {
-                // Recovery has left it for a founded ring, which may have dropped the partition.
-                let waits = context.ring.epoch() == Epoch(0) && self.leftovers.contains_key(&id);
+                let waits = self.leftovers.contains_key(&id) && self.must_wait(id, context.ring);
                 if context.begun && context.wal.is_idle(id) && !waits {
                     let left = self.leftovers.remove(&id);
                     let replica = match left.filter(RecoveredPartition::was_used) {

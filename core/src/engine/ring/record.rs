@@ -1,29 +1,23 @@
 //! What the log says about an engine's copy of the ring. That outlives damage to the copy's file.
+//!
+//! In place of a term, the record of that snapshot has the last epoch in which the node has had an
+//! only copy. It is 0 once a later ring shows none.
 
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::ring::Ring;
 
-/// The record of a stored ring. It takes the place of the last entry of a snapshot.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::engine) struct RingRecord {
-    pub(in crate::engine) epoch: Epoch,
-    /// Whether this node has the only copy of any partition with keys.
-    pub(in crate::engine) has_only_copy: bool,
+/// The index and the term for the record of a ring. `only_copy_at` is from an earlier record.
+pub(in crate::engine) fn encode(ring: &Ring, me: NodeId, only_copy_at: Epoch) -> (Index, Term) {
+    let epoch = ring.epoch();
+    let has_only_copy = ring.rows().any(|(id, _)| id.has_keys() && is_only_copy(id, me, ring));
+    let is_outdated = epoch < only_copy_at;
+    let term = if has_only_copy || is_outdated { epoch.max(only_copy_at).0 } else { 0 };
+    (Index(epoch.0), Term(term))
 }
 
-impl RingRecord {
-    pub(in crate::engine) fn of(ring: &Ring, me: NodeId) -> Self {
-        let has_only_copy = ring.rows().any(|(id, _)| id.has_keys() && is_only_copy(id, me, ring));
-        Self { epoch: ring.epoch(), has_only_copy }
-    }
-
-    pub(in crate::engine) fn encode(self) -> (Index, Term) {
-        (Index(self.epoch.0), Term(self.has_only_copy.into()))
-    }
-
-    pub(in crate::engine) fn decode((index, term): (Index, Term)) -> Self {
-        Self { epoch: Epoch(index.0), has_only_copy: term > Term(0) }
-    }
+/// The last epoch with an only copy, from the term of a record.
+pub(in crate::engine) fn only_copy_at(term: Term) -> Epoch {
+    Epoch(term.0)
 }
 
 /// Whether no other node can repair the replica of this one.

@@ -309,7 +309,9 @@ impl Base {
         let is_source = ring.votes_alone(me, self.id) && members.voters == [me];
         let drops_data = is_source && self.raft.has_damaged_files && !config.accept_loss;
         let has_no_other_copy = is_alone || drops_data;
-        !new && self.raft.damaged() && has_no_other_copy
+        // Its loss is accepted, and an election is left to do.
+        let is_salvaged = self.raft.is_salvaged();
+        !new && self.raft.damaged() && has_no_other_copy && !is_salvaged
     }
 }
 
