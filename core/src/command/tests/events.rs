@@ -4,7 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Leader;
-use crate::store::KeyEvent;
+use crate::store::{KeyEvent, Version};
+use crate::time::WallTime;
 
 /// Runs lines of `command -> events`. Each event is written as `name key`.
 fn check(leader: &mut Leader, story: &str) {
@@ -179,6 +180,21 @@ fn keys_of_any_type_are_renamed_and_copied() {
     leader.log = 2000;
     leader.clock = 2000;
     check(leader, "SET c 1 -> expired c, new c, set c");
+}
+
+/// Redis 8.8 sends the same events, while its active expiry has not reached the hash.
+#[test]
+fn a_hash_with_only_expired_fields_left_is_deleted_by_their_removal() {
+    let leader = &mut with_events("KEA");
+    check(leader, "HSET h a 1 b 2 -> hset h \n HPEXPIRE h 10 FIELDS 1 a -> hexpire h");
+    leader.log = 2000;
+    leader.clock = 2000;
+    check(leader, "HDEL h b -> hdel h");
+    assert_eq!(leader.line("EXISTS h"), ":0");
+
+    leader.store.expire(WallTime(2000), 1, Version(leader.version + 1));
+    let events: Vec<_> = leader.store.take_events().iter().map(|it| it.event).collect();
+    assert_eq!(events, ["hexpired", "del"]);
 }
 
 #[test]
