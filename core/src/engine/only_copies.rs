@@ -40,9 +40,11 @@ impl OnlyCopies {
     }
 
     /// One of them that a start without an accepted loss would take keys from.
-    pub(super) fn lost(&self, events: &[Event]) -> Option<PartitionId> {
+    pub(super) fn lost(&self, found: &Recovered, events: &[Event]) -> Option<PartitionId> {
         let is_hit = |id| events.iter().any(|event| event.may_damage(id));
-        self.all.iter().copied().rfind(|id| is_hit(*id) || self.with_gap.contains(id))
+        let lost = self.all.iter().copied().filter(|id| is_hit(*id) || self.with_gap.contains(id));
+        // One that looks unused has probably moved away.
+        lost.max_by_key(|id| found.partitions.get(id).is_some_and(RecoveredPartition::was_used))
     }
 
     /// Takes the damaged replicas whose loss only a newer ring can judge out of `found`.

@@ -242,7 +242,7 @@ impl Recovery {
         let users = UsersCopy::recover(&mut found);
         let mut leftovers = if config.accept_loss {
             only_copies.await_ring((config.node, &ring), (&mut found, &loaded), &out.events)
-        } else if let Some(id) = only_copies.lost(&out.events) {
+        } else if let Some(id) = only_copies.lost(&found, &out.events) {
             return Err(WalError::Lost(id));
         } else {
             BTreeMap::new()
