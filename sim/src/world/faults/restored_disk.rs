@@ -20,6 +20,8 @@ pub(in crate::world) fn restore_disk(world: &mut World) {
         return;
     }
     world.run_until(world.machines.now + SECOND);
+    // It may be the last node that knows the address of one that resolves no name.
+    world.machines.address_book.name_all_peers();
     world.stop(node, Stop::Killed);
     world.start(node);
     world.run_until(world.machines.now + SECOND);
