@@ -172,9 +172,6 @@ impl Recovery {
         // Outlines build no keys.
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
-            if let Some(ring) = &self.begins_with {
-                self.loaded.withheld = OnlyCopies::of(self.config.node, ring, &self.wal).with_gap;
-            }
         }
         let Self { config, wal, begins_with, loaded, .. } = self;
         let budget = &config.budget;
