@@ -62,8 +62,9 @@ impl EventualCheckers {
     /// A client sends a command. Its words have one space between them.
     pub(crate) fn sent(&mut self, at: Moment, sender: Sender, line: String) -> CommandId {
         // These may store the value of an earlier SET once more.
-        if let ["SETRANGE" | "SETBIT" | "BITFIELD" | "APPEND", name, ..] =
-            line.split(' ').collect::<Vec<_>>()[..]
+        let edits = ["SETRANGE", "SETBIT", "BITFIELD", "APPEND"];
+        if let [command, name, ..] = line.split(' ').collect::<Vec<_>>()[..]
+            && edits.iter().any(|edit| edit.eq_ignore_ascii_case(command))
         {
             let edited = Place { keyspace: sender.keyspace, name: Some(name.into()) };
             self.commands.replied.retain(|(place, _), _| *place != edited);
