@@ -232,8 +232,8 @@ impl Context<'_> {
         *self.next_chunk
     }
 
-    /// Whether so many bytes wait for a node that messages which can wait should do so. Long
-    /// commands of this node do not count.
+    /// Whether the queue to a node is too long for messages that are not urgent. Long commands of
+    /// this node do not count.
     pub(crate) fn clogged(&self, node: NodeId) -> bool {
         let waiting = self.lines.unsent_replies(node) + self.out.sends.len(node.0);
         self.peers.unsent(node) + waiting > self.peer_bytes()

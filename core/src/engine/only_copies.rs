@@ -24,7 +24,7 @@ pub(super) struct OnlyCopies {
 }
 
 impl OnlyCopies {
-    /// `ring` is the one that the engine begins with. Those that it shows are left out.
+    /// Leaves out the only copies that `ring` shows. The engine begins with that ring.
     pub(super) fn of(me: NodeId, ring: &Ring, wal: &WalRecovery) -> Self {
         let known_at = wal.ring_term().map_or(Epoch(0), record::only_copy_at);
         let is_outdated = ring.epoch() < known_at;
@@ -39,11 +39,11 @@ impl OnlyCopies {
         Self { all, with_gap, known_at }
     }
 
-    /// One of them that a start without an accepted loss would take keys from.
+    /// An only copy that would lose keys in a start without `accept_loss`.
     pub(super) fn lost(&self, found: &Recovered, events: &[Event]) -> Option<PartitionId> {
         let is_hit = |id| events.iter().any(|event| event.may_damage(id));
         let lost = self.all.iter().copied().filter(|id| is_hit(*id) || self.with_gap.contains(id));
-        // One that looks unused has probably moved away.
+        // An unused replica has probably moved away, so the error names a used one.
         lost.max_by_key(|id| found.partitions.get(id).is_some_and(RecoveredPartition::was_used))
     }
 

@@ -47,8 +47,9 @@ pub struct WalRecovery {
     fed: usize,
     /// Snapshots to read, the next one last. Filled once all segments are fed.
     to_read: Vec<SnapshotLoad>,
-    /// The term of the ring's snapshot, and the partitions with a gap. Known at the same time.
+    /// The term of the ring's snapshot. Known once all segments are fed.
     ring_term: Option<Term>,
+    /// The partitions with entries behind a gap. Known once all segments are fed.
     with_gaps: BTreeSet<PartitionId>,
     /// Whether there is new damage. Known once all snapshots are read.
     new_damage: Option<bool>,

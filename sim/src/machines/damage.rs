@@ -10,7 +10,7 @@ use crate::machines::{Context, Machines};
 use crate::options::Options;
 use crate::trace::{Kind, Party, tell};
 
-/// The files of which damage may hit one.
+/// The files that damage may hit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Files {
     Any,

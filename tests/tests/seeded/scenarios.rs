@@ -142,18 +142,18 @@ fn only_an_exact_expectation_rejects_a_longer_answer() {
 #[test]
 fn a_plain_start_without_a_ring_refuses_to_drop_an_only_copy() {
     let stories = [
-        ("only_copy_without_a_ring", 1),
-        ("later_copy_without_a_ring", 2),
-        ("lowered_factor_without_a_ring", 1),
-        ("lowered_factor_and_a_gap", 1),
-        ("eventual_only_copy_without_a_ring", 2),
-        ("stale_ring_and_a_second_start", 2),
+        ("only_copy_without_a_ring", 3, 1),
+        ("later_copy_without_a_ring", 3, 2),
+        ("lowered_factor_without_a_ring", 1, 1),
+        ("lowered_factor_and_a_gap", 1, 1),
+        ("eventual_only_copy_without_a_ring", 1, 2),
+        ("stale_ring_and_a_second_start", 1, 2),
     ];
-    for (name, partition) in stories {
+    for (name, node, partition) in stories {
         let text = read(format!("scenarios/planted/{name}.scn"));
         let (before, after) = text.rsplit_once("\naccept-loss ").unwrap();
         let failed = play(false, &format!("{before}\nrestart {after}"));
-        let refusal = format!("does not recover: Lost(PartitionId({partition}))");
+        let refusal = format!("node {node} does not recover: Lost(PartitionId({partition}))");
         assert!(failed.as_ref().is_err_and(|what| what.contains(&refusal)), "{name}: {failed:?}");
     }
 }

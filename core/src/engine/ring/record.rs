@@ -1,7 +1,6 @@
-//! What the log says about an engine's copy of the ring. That outlives damage to the copy's file.
+//! The log's record of a stored ring, which outlives damage to the ring's file.
 //!
-//! In place of a term, the record of that snapshot has the last epoch in which the node has had an
-//! only copy. It is 0 once a later ring shows none.
+//! `wal/FORMAT.md` says what its index and its term mean.
 
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::ring::Ring;

@@ -309,7 +309,7 @@ impl Base {
         let is_source = ring.votes_alone(me, self.id) && members.voters == [me];
         let drops_data = is_source && self.raft.has_damaged_files && !config.accept_loss;
         let has_no_other_copy = is_alone || drops_data;
-        // Its loss is accepted, and an election is left to do.
+        // A salvaged replica has accepted its loss, and only waits for an election.
         let is_salvaged = self.raft.is_salvaged();
         !new && self.raft.damaged() && has_no_other_copy && !is_salvaged
     }
