@@ -25,6 +25,9 @@ pub const TIMEOUT: Duration = Duration::from_mins(1);
 /// Arguments for a cluster with several partitions, led by different nodes.
 pub const SEVERAL: &[&str] = &["--partitions", "16"];
 
+/// Arguments with which a pause of the machine starts no election.
+pub const STEADY: &[&str] = &["--election-timeout-ms=20s", "--lease-ms=400", "--patience-ms=30s"];
+
 /// The argument of founders that claim their directories while peers are silent.
 pub const AT_ONCE: &str = "--founding=auto";
 
@@ -89,8 +92,7 @@ impl Cluster {
     /// Like [`Cluster::start`], for tests that rely on who leads. It waits until each partition has
     /// its preferred leader, and a pause of the machine starts no election.
     pub fn start_steady(nodes: usize, arguments: &[&str]) -> Self {
-        let patient = ["--election-timeout-ms=20s", "--lease-ms=400", "--patience-ms=30s"];
-        let cluster = Self::start(nodes, &[&patient, arguments].concat());
+        let cluster = Self::start(nodes, &[STEADY, arguments].concat());
         for at in 0..nodes {
             until("the preferred nodes lead", || {
                 let ring = get(cluster.http_address(at), "/ring/status").json();

@@ -1,6 +1,6 @@
 //! The replicas of an engine while recovery reads their files.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::budget::Budget;
 use crate::config::EngineConfig;
@@ -16,6 +16,8 @@ use crate::wal::{Loader, LoggedEntry};
 pub(super) struct Loaded {
     pub(super) consensus: BTreeMap<PartitionId, replica::Restore>,
     pub(super) eventual: BTreeMap<PartitionId, eventual::Restore>,
+    /// Partitions that wait for a newer ring, and so are not built yet.
+    pub(super) withheld: BTreeSet<PartitionId>,
     pub(super) gauge: Gauge,
 }
 
@@ -108,6 +110,9 @@ impl Loading<'_> {
 impl Loader for Loading<'_> {
     fn takes(&self, id: PartitionId) -> bool {
         let Some(ring) = self.ring.filter(|ring| ring.has(id)) else { return false };
+        if self.loaded.withheld.contains(&id) {
+            return false;
+        }
         let is_here = id.engine(self.config.engines) == self.config.engine;
         if ring.is_eventual(id) {
             return is_here && is_founded(ring);

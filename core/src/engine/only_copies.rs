@@ -18,7 +18,7 @@ use crate::wal::{Recovered, RecoveredPartition, WalRecovery};
 pub(super) struct OnlyCopies {
     pub(super) all: BTreeSet<PartitionId>,
     /// Those that have entries behind a gap.
-    with_gap: BTreeSet<PartitionId>,
+    pub(super) with_gap: BTreeSet<PartitionId>,
     /// The last epoch in which this node has had an only copy, or 0.
     pub(super) known_at: Epoch,
 }
@@ -63,7 +63,7 @@ impl OnlyCopies {
             // A deleted replica looks like one that has lost all, but must not lead term 1 again.
             let is_blank = id != PartitionId::RING && !own.was_used();
             let may_be_deleted = has_lost_ring && is_blank && ring.holds_alone(me, id);
-            // The data of a replica that is built is no longer in `found`.
+            // A replica that is built has no holes.
             may_be_deleted || (self.all.contains(&id) && !loaded.consensus.contains_key(&id))
         };
         found.partitions.extract_if(.., |id, own| own.damaged && waits(*id, own)).collect()

@@ -25,8 +25,8 @@ use crate::engine::partitions::rebalance::Strays;
 use crate::engine::partitions::verify::Verifying;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::heartbeats::Heartbeats;
-use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
+use crate::engine::ring::{RingFollower, record};
 use crate::engine::users::users_copy::UsersCopy;
 use crate::engine::{Engine, Shared, eventual};
 use crate::ids::{Boot, Epoch, NodeId, PartitionId, Term};
@@ -172,6 +172,9 @@ impl Recovery {
         // Outlines build no keys.
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
+            if let Some(ring) = &self.begins_with {
+                self.loaded.withheld = OnlyCopies::of(self.config.node, ring, &self.wal).with_gap;
+            }
         }
         let Self { config, wal, begins_with, loaded, .. } = self;
         let budget = &config.budget;
@@ -274,7 +277,10 @@ impl Recovery {
         found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && own.was_used());
         leftovers.append(&mut found.partitions);
         let mut follower = RingFollower::new(me, leftovers, only_copies.known_at);
-        if config.accept_loss && ring.epoch() > Epoch(0) {
+        // Release 0.7 has recorded no only copies.
+        let (_, term) = follower.record_of(&ring);
+        let is_unrecorded = record::only_copy_at(term) > only_copies.known_at;
+        if (config.accept_loss || is_unrecorded) && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
         let config = EngineConfig { accept_loss: self.accepts_later_loss, ..config };

@@ -84,8 +84,9 @@ impl Context<'_> {
         if how == Damage::Wiped {
             disks.for_each(Disk::wipe);
             self.findings.disks.iter_mut().for_each(|disks| disks.harmed(node));
+            self.machines.nodes[node].was_founded = false;
             // It may reach no other node before it starts. Only a lone founder has to.
-            self.machines.nodes[node].joined &= self.options.founders() == 1;
+            self.machines.nodes[node].has_grown &= self.options.founders() == 1;
             self.checkers.disk_damaged(name);
             self.checkers.wiped.push(name);
         } else {

@@ -58,8 +58,9 @@ pub(crate) struct Node {
     pub(crate) first_boot: u32,
     /// Whether it is shutting down gracefully.
     pub(crate) retiring: bool,
-    /// Whether it knows that the ring of the founders is outdated.
-    pub(crate) joined: bool,
+    /// Whether its directory shows that it has had a ring, and that one had more than the founders.
+    pub(crate) was_founded: bool,
+    pub(crate) has_grown: bool,
     /// Whether it starts although its disk has lost data.
     pub(crate) accepts_loss: bool,
 }
@@ -196,7 +197,8 @@ impl Node {
             has_hidden_loss: false,
             first_boot: 0,
             retiring: false,
-            joined: false,
+            was_founded: false,
+            has_grown: false,
             accepts_loss: false,
         }
     }

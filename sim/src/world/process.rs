@@ -95,7 +95,10 @@ impl World {
         let seed = Seed::from_number(number);
         state.shared_sent.clear();
         let first = self.machines.rings.first().clone();
-        let first = if machine.joined { first.for_newcomer() } else { first };
+        // As in `node::run`, only founders that accept a loss may found their cluster again.
+        let has_cofounders = machine.was_founded && self.options.founders() > 1;
+        let has_joined = machine.has_grown || (has_cofounders && !config.accept_loss);
+        let first = if has_joined { first.for_newcomer() } else { first };
         let me = self.options.elastic.member(config.node);
         let mut recovery = Recovery::new(config, (first, me), seed, &listing);
         let mut refused = None;

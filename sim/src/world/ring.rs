@@ -16,7 +16,9 @@ impl World {
     pub(super) fn ring_changed(&mut self, node: usize, thread: usize) {
         let machine = &mut self.machines.nodes[node];
         let ring = Arc::clone(machine.threads[thread].engine.as_ref().expect("it runs").ring());
-        machine.joined |= ring.members().len() > 1;
+        machine.was_founded = true;
+        let founders = self.options.founders() as u32;
+        machine.has_grown |= ring.members().iter().any(|(member, _)| member.node.0 > founders);
         let before = Arc::clone(self.machines.rings.newest());
         if let Some((checker, what)) =
             self.machines.rings.followed(Moment(self.machines.now), &ring)

@@ -95,7 +95,7 @@ impl RingFollower {
         }
     }
 
-    /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
+    /// Writes a recovered ring again, because its file may be damaged or its record incomplete.
     pub(super) fn save_again(&mut self, ring: Ring) {
         self.next = Some(Arc::new(ring));
     }

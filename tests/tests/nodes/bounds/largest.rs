@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use driftless::reply::{Reply, is_for_now};
-use driftless_tests::cluster::Cluster;
+use driftless_tests::cluster::{Cluster, STEADY};
 
 use super::{CAP, Client, capped, encoded, serves};
 
@@ -15,15 +15,17 @@ const SCRIPT: &[u8] = b"redis.call('SET', KEYS[1], ARGV[1], 'PX', 1) return 1";
 /// Lets clients at all nodes work at once, beside 24 MB of keys. No node may pass its limit,
 /// nor when it replays their writes.
 fn crowd(nodes: usize, clients: usize, work: impl Fn(usize, &mut Client) + Sync) {
-    crowd_at(Cluster::start_program(capped(), nodes, &SHAPE), nodes, clients, work);
+    crowd_with(&SHAPE, nodes, clients, work);
 }
 
-fn crowd_at(
-    mut cluster: Cluster,
+fn crowd_with(
+    shape: &[&str],
     nodes: usize,
     clients: usize,
     work: impl Fn(usize, &mut Client) + Sync,
 ) {
+    // On a starved machine, such items delay heartbeats by seconds.
+    let mut cluster = Cluster::start_program(capped(), nodes, &[shape, STEADY].concat());
     (0..nodes).for_each(|at| serves(&cluster, at));
     let mut first = Client::to(cluster.address(0));
     for number in 0..24 {
@@ -76,14 +78,13 @@ fn all_scripts_that_only_read_return_their_large_results() {
     });
 }
 
-/// One node leads, two follow, and one has no replica. On a starved machine they miss heartbeats,
-/// and then fail over or close a client. `core/tests/heap` shows on a virtual clock that all
-/// clients are served otherwise.
+/// One node leads, two follow, and one has no replica. On a starved machine they may refuse or
+/// close a client. `core/tests/heap` shows on a virtual clock that all are served otherwise.
 #[test]
 fn large_results_of_scripts_from_all_nodes_end_no_leader() {
     let shape = ["--engines=1", "--partitions=1", "--fsync=never"];
     let served = AtomicUsize::new(0);
-    crowd_at(Cluster::start_program(capped(), 4, &shape), 4, 24, |number, client| {
+    crowd_with(&shape, 4, 24, |number, client| {
         ask_for_largest(number, client);
         match client.reply_unless_closed() {
             None => {}
@@ -129,7 +130,7 @@ fn large_values_of_three_nodes_take_turns() {
 #[test]
 fn a_lone_engine_with_many_keys_counts_no_copies_on_links() {
     let value = vec![7; LARGEST];
-    crowd_at(Cluster::start_program(capped(), 1, &["--fsync=never"]), 1, 1, |_, client| {
+    crowd_with(&["--fsync=never"], 1, 1, |_, client| {
         for number in 24..80 {
             client.run(&[b"SET", number.to_string().as_bytes(), &value[..1 << 20]]);
         }

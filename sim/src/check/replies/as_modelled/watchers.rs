@@ -8,10 +8,11 @@ use driftless_core::store::{Change, Store, Version};
 
 use super::log::{Cause, Log};
 use super::observers::{differences, key_at, show_key, show_value};
-use super::state::Effect;
+use super::state::{Effect, State};
 use super::stored::is_followed;
 use crate::check::model::database::indexes::is_definition;
 use crate::check::model::database::{Database, Place, Value};
+use crate::check::observe::Moment;
 use crate::check::watch_guarantees::show;
 
 /// Judges the write of a step, unless the replica has forgotten its changes.
@@ -50,12 +51,33 @@ pub(super) fn check(log: &Log, step: usize, version: u64, store: &Store) -> Resu
         let mut own = changes.iter().filter(|it| it.key.keyspace.0 == place.0);
         let latest = own.rfind(|it| it.kind == Cleared || it.key.name == place.1);
         let is_gone = last.after.get(place).is_none();
-        if !latest.is_some_and(|it| it.kind == Cleared && is_gone || shows(it, &last.after)) {
+        let ends_key =
+            |it: &Change<'_>| it.kind == Cleared || ends_with_expired_fields(it, log, step, store);
+        if !latest.is_some_and(|it| shows(it, &last.after) || is_gone && ends_key(it)) {
             let value = show_value(&last.after, place);
             return wrong(format!("no last change of {} to `{value}`", show_key(place)));
         }
     }
     Ok(())
+}
+
+/// Whether an edit has left a hash only its expired fields. As in Redis, their removal ends it.
+/// So the replica must still have the hash, or have told watchers of a later change.
+fn ends_with_expired_fields(edit: &Change<'_>, log: &Log, step: usize, store: &Store) -> bool {
+    let place = place_of(edit);
+    let expires_field = |[(_, before), (_, after)]: &[(Moment, State); 2]| {
+        let Some(Value::Hash(fields)) = before.database.get(&place).map(|it| &it.value) else {
+            return false;
+        };
+        fields.values().any(|field| field.deadline.is_some_and(|at| at <= after.now))
+    };
+    let follows = |it: Change<'_>| {
+        it.key == edit.key || it.kind == Cleared && it.key.keyspace == edit.key.keyspace
+    };
+    let mut later = store.changes().since(edit.version).into_iter().flatten();
+    edit.kind == Edited
+        && log.steps[..step].array_windows().any(expires_field)
+        && (store.get(edit.key).is_some() || later.any(follows))
 }
 
 fn place_of(change: &Change<'_>) -> Place {
