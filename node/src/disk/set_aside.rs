@@ -3,8 +3,9 @@
 //! The result is a data directory within the node's own, for `driftless export`. It shares the
 //! finished files by hard links, so it takes room only once the node has replaced those.
 
-use std::fs;
+use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use driftless_core::{EngineId, FileId};
@@ -13,6 +14,11 @@ use super::{IDENTITY, create_directory, engine_folder, file_name, parse_name, sy
 
 /// The folder with one such directory for each time.
 const SET_ASIDE: &str = "set-aside";
+
+/// Whether a node keeps any such directory.
+pub(crate) fn has_files_aside(data_dir: &Path) -> bool {
+    fs::read_dir(data_dir.join(SET_ASIDE)).is_ok_and(|mut entries| entries.next().is_some())
+}
 
 /// Returns the new directory.
 pub(super) fn set_aside(data_dir: &Path) -> io::Result<PathBuf> {
@@ -33,7 +39,7 @@ fn create_numbered(parent: &Path) -> io::Result<PathBuf> {
     let mut number = 1_u32;
     loop {
         let folder = parent.join(number.to_string());
-        match fs::create_dir(&folder) {
+        match DirBuilder::new().mode(0o700).create(&folder) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
             created => return created.and_then(|()| sync(parent)).map(|()| folder),
         }

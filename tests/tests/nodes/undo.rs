@@ -259,6 +259,17 @@ fn an_undo_names_an_earlier_flush_that_it_leaves() {
 }
 
 #[test]
+fn an_undo_does_not_name_an_earlier_flush_that_is_undone() {
+    let cluster = Cluster::start_steady(1, &[]);
+    send(&cluster, "MSET a 1 b 2; FLUSHALL");
+    expect(undo(&cluster, &[]), 0, &["2 of 2 keys"]);
+    send(&cluster, "FLUSHDB; SET a 3");
+    let outcome = undo(&cluster, &[]);
+    assert!(!outcome.1.contains("An earlier flush"), "{}", outcome.1);
+    expect(outcome, 0, &["pass --replace", "1 of 1 keys"]);
+}
+
+#[test]
 fn a_flush_is_undone_after_crashes_compaction_and_a_failover() {
     let mut cluster = Cluster::start(3, &[&SMALL[..], &["--partitions=2"]].concat());
     send(&cluster, "MSET a 1 b 2");
@@ -297,6 +308,7 @@ fn a_restore_warns_of_a_node_that_gossip_does_not_know() {
     });
     let said = run(&cluster, &["status"], "").1;
     assert!(said.contains("node 3 is a member, but has not been heard"), "{said}");
+    assert!(said.contains("3 nodes, ") && said.contains("ring remove 3"), "{said}");
     expect(undo(&cluster, &[]), 0, &["node 3 are left out", "2 of 2 keys are restored"]);
 }
 

@@ -311,6 +311,7 @@ impl Restore {
             eprintln!("If an earlier flush has taken the keys, pass a time before it to --until.");
         }
         if self.prefix.is_none() && planned.count(Fate::Exists) > 0 {
+            eprintln!("To give existing keys their old values, pass --replace.");
             eprintln!("To get an old value beside the new one, pass --pattern and --prefix.");
         }
     }

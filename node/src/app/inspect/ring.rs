@@ -84,8 +84,11 @@ pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
     if !epoch.is_null() {
         say!("accepted at epoch {epoch}");
     }
-    if let Action::Remove { node } = action {
-        warn_if_needed(to, *node, &epoch);
+    match action {
+        // Partitions may have no majority without it.
+        Action::Remove { node } => warn_of_notes(to, &format!("removed node {node},"), &epoch),
+        Action::Drain { .. } if !wanted.wait => warn_of_notes(to, "need both nodes", &epoch),
+        _ => {}
     }
     let setting = match action {
         Action::Set { name, value } => Some((name.to_ascii_lowercase(), value)),
@@ -125,15 +128,14 @@ pub(crate) fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, 
     }
 }
 
-/// Warns if partitions have no majority without a node that was removed at an epoch. The removal is
-/// done, so a failure here is no error.
-fn warn_if_needed(connection: &mut Connection, node: u32, epoch: &Value) {
-    let name = format!("removed node {node},");
+/// Warns with the notes that have these words after the change of an epoch. The change is accepted,
+/// so a failure here is no error.
+fn warn_of_notes(connection: &mut Connection, words: &str, epoch: &Value) {
     let until = Instant::now() + RING_ARRIVES;
     while let Ok(status) = ask(connection, &["status"]) {
         if status["epoch"].as_u64() >= epoch.as_u64() || Instant::now() >= until {
             let notes = items(&status["notes"]).iter().map(plain);
-            for note in notes.filter(|note| note.contains(&name)) {
+            for note in notes.filter(|note| note.contains(words)) {
                 let _ = writeln!(io::stderr(), "Warning: {note}");
             }
             return;
@@ -197,7 +199,10 @@ fn wait(connection: &mut Connection, epoch: &Value) -> Result<Value, Failure> {
     let mut shown = Vec::new();
     loop {
         let status = ask(connection, &["status"])?;
-        let lines = [items(&status["moves"]), items(&status["notes"])].concat();
+        // The notes of an earlier ring may ask for the change that is under way.
+        let has_change = status["epoch"].as_u64() >= epoch.as_u64();
+        let notes = if has_change { items(&status["notes"]) } else { &[] };
+        let lines = [items(&status["moves"]), notes].concat();
         for line in lines.iter().filter(|line| !shown.contains(*line)) {
             say!("{}", plain(line));
         }

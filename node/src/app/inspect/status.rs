@@ -114,7 +114,7 @@ fn show(report: &Report, output: &Output) {
     let several = |count: u64, one: &str, more: &str| {
         format!("{count} {}", if count == 1 { one } else { more })
     };
-    let count = several(nodes.len() as u64, "node", "nodes");
+    let count = several((nodes.len() + report.unheard_nodes.len()) as u64, "node", "nodes");
     let partitions = several(*partitions, "partition", "partitions");
     let copies = several(*replication_factor, "copy", "copies");
     say!("{count}, {partitions}, {copies} of each key\n");

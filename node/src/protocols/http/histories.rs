@@ -78,6 +78,20 @@ pub(super) fn given_up(stats: &BTreeMap<NodeId, Option<Value>>) -> Option<String
     })
 }
 
+/// A note on the nodes that have set files aside. They may hold acknowledged writes.
+pub(super) fn files_aside(stats: &BTreeMap<NodeId, Option<Value>>) -> Option<String> {
+    let has_some =
+        |stats: &Option<Value>| stats.as_ref().is_some_and(|it| it["has_files_aside"] == true);
+    let nodes: Vec<_> = stats.iter().filter(|it| has_some(it.1)).map(|it| *it.0).collect();
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "the folder `set-aside` of {} may have writes that the cluster has given up: read \
+             them with `driftless export`, and then delete it",
+            named(&nodes)
+        )
+    })
+}
+
 /// The histories of one side, by partition.
 fn histories(stats: &BTreeMap<NodeId, Option<Value>>, side: &str) -> BTreeMap<u64, History> {
     let mut histories = BTreeMap::<u64, History>::new();

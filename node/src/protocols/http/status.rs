@@ -105,7 +105,7 @@ pub(super) async fn gather(context: &Context) -> (Value, Report) {
     overview.problems.extend(outage);
     let unheard_nodes = unheard(&status.ring(), &members);
     let silent = unheard_nodes.iter().filter(|node| !cut_off.contains_key(&NodeId(**node)));
-    overview.problems.extend(silent.map(|node| unheard_problem(*node)));
+    overview.problems.extend(silent.map(|node| unheard_problem(*node, state["way_out"].is_null())));
     overview.problems.extend(super::histories::given_up(&stats));
     overview.problems.extend(indexes::problems(&stats));
     let indexes = indexes::of_cluster(&stats, &partitions, leaders.values().sum());
@@ -116,6 +116,7 @@ pub(super) async fn gather(context: &Context) -> (Value, Report) {
     notes.extend(status.ring().advice_on_prefixes(stats.values().flatten().flat_map(crossings)));
     notes.extend(members.iter().filter_map(|(node, member)| unchecked(*node, member)));
     notes.extend(stats.iter().filter_map(|(node, stats)| saturated(*node, stats.as_ref()?)));
+    notes.extend(super::histories::files_aside(&stats));
     notes.extend(drift_notes);
     let of_redis = crate::disk::note_on_files_of_redis(&context.settings.own.data_dir);
     notes.extend(of_redis.map(|note| format!("node {} {note}", context.node.0)));
@@ -166,11 +167,14 @@ fn unheard(ring: &Ring, members: &BTreeMap<NodeId, MemberFacts>) -> Vec<u32> {
     ring.nodes().filter(|node| !members.contains_key(node)).map(|node| node.0).collect()
 }
 
-fn unheard_problem(node: u32) -> String {
-    format!(
-        "node {node} is a member, but has not been heard: start it, or run `driftless ring remove \
-         {node}` if it is gone for good"
-    )
+/// Without a majority no node can be removed, and another problem names the way out.
+fn unheard_problem(node: u32, has_majority: bool) -> String {
+    let problem = format!("node {node} is a member, but has not been heard");
+    if has_majority {
+        format!("{problem}: start it, or run `driftless ring remove {node}` if it is gone for good")
+    } else {
+        problem
+    }
 }
 
 /// A note on a resharding that is under way.

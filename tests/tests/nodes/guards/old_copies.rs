@@ -1,9 +1,12 @@
 //! Nodes that start on old copies of their data directories.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::http::get;
 use driftless_tests::ring;
 use redis::Commands as _;
 
@@ -54,7 +57,7 @@ fn a_witness_stops_a_second_history_whose_files_are_then_set_aside() {
 
     for at in 0..2 {
         cluster.kill(at);
-        std::fs::remove_dir_all(cluster.data_dir(at)).unwrap();
+        fs::remove_dir_all(cluster.data_dir(at)).unwrap();
         copy(&copy_of(&cluster, at), &cluster.data_dir(at));
     }
     // The second start gives the old copies a higher term than the real disks have.
@@ -85,4 +88,11 @@ fn a_witness_stops_a_second_history_whose_files_are_then_set_aside() {
     // One disk cannot prove that it has all writes of its history.
     let (_, backup) = export(&[cluster.data_dir(0).join("set-aside/1")]);
     assert!(backup.contains("\r\nother\r\n") && !backup.contains("\r\nreal\r\n"), "{backup}");
+
+    let aside = |at| cluster.data_dir(at).join("set-aside");
+    assert_eq!(fs::metadata(aside(0).join("1")).unwrap().permissions().mode() & 0o777, 0o700);
+    let notes = || get(cluster.http_address(2), "/status").json()["notes"].to_string();
+    until("status names the files", || notes().find("`set-aside` of nodes 1, 2"));
+    fs::remove_dir_all(aside(0)).unwrap();
+    until("status forgets deleted files", || notes().find("`set-aside` of node 2"));
 }

@@ -111,6 +111,29 @@ fn a_removed_node_rejoins_on_request_with_the_only_copy_of_its_keys() {
 }
 
 #[test]
+fn a_drain_warns_if_it_leaves_two_copies() {
+    let cluster = Cluster::start_steady(3, &[]);
+    let port = cluster.address(0).port().to_string();
+    let output = Command::new(binary()).args(["ring", "drain", "3", "-p", &port]).output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(said, "Warning: with two copies, writes need both nodes\n");
+}
+
+#[test]
+fn status_advises_no_removal_without_a_majority() {
+    let mut cluster = Cluster::start(3, &["--patience-ms", "500"]);
+    ring::settled(&cluster, 1);
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.spawn(2);
+    let port = cluster.address(2).port().to_string();
+    let said = until("status names the way out", || {
+        let output = Command::new(binary()).args(["status", "-p", &port]).output().ok()?;
+        String::from_utf8(output.stdout).ok().filter(|it| it.contains("start the missing nodes"))
+    });
+    assert!(said.contains("node 1 is a member") && !said.contains("ring remove"), "{said}");
+}
+
+#[test]
 fn a_removal_warns_if_partitions_need_the_node_and_its_advice_brings_their_keys_back() {
     let mut cluster = Cluster::start(5, &[]);
     let epoch = ring::settled(&cluster, 1).epoch();

@@ -51,6 +51,7 @@ impl<'a> Goal<'a> {
                 && last.ahead_of(WallTime(it.at_ms)) < WhichFlush::BURST_MS;
             it.at_ms < own.at_ms
                 && !is_repetition
+                && it.undone_ms.is_none()
                 && !only(keyspace_of(it)).among(self.keyspaces).is_empty()
         };
         let earlier = all.iter().rfind(is_apart)?;
