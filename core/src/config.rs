@@ -75,8 +75,8 @@ pub struct EngineConfig {
     /// An earlier [`Engine::synced_end`](crate::Engine::synced_end) of the same log. A log that
     /// ends before it is damaged. `None`: a lost end passes for a torn tail.
     pub synced_end: Option<SyncedEnd>,
-    /// Whether the recovery goes on with all readable data, as it does with
-    /// [`Self::accept_loss`]. This allows no unclean election.
+    /// Whether damaged only copies go on with all readable data, also those that wait for a ring.
+    /// [`Self::accept_loss`] implies it. By itself it allows no unclean election.
     pub salvages: bool,
     /// The consensus keyspaces whose replicas here keep their names in order, for KEYRANGE. Nodes
     /// may differ.

@@ -108,7 +108,7 @@ pub(super) fn recover(
             events.push(Event::Corrupt { partition: id });
         }
         if (!is_decoded || (has_new_damage && is_damaged)) && ring.holds_alone(config.node, id) {
-            if !config.accept_loss {
+            if !config.salvages {
                 return Err(WalError::Lost(id));
             }
             let (entries, chunks) = own.as_ref().map_or((0, 0), |own| count_gaps(own, taken));

@@ -32,6 +32,7 @@ impl Engine {
                 .partitions
                 .iter()
                 .any(|it| it.eventual.as_ref().is_some_and(|it| it.is_salvaged()))
+            || (self.shared.config.salvages && self.ring.has_damaged_leftovers())
             || self.ring.is_saving_again(&self.shared.ring)
             || self.shared.wal.is_saving_repair()
     }

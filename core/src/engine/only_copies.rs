@@ -19,6 +19,9 @@ pub(super) struct OnlyCopies {
     pub(super) all: BTreeSet<PartitionId>,
     /// Those that have entries behind a gap.
     pub(super) with_gap: BTreeSet<PartitionId>,
+    /// The same among the only copies that a stored ring shows. The entries before the gap may
+    /// name other voters, but those are gone.
+    shown_with_gap: BTreeSet<PartitionId>,
     /// The last epoch in which this node has had an only copy, or 0.
     pub(super) known_at: Epoch,
 }
@@ -36,13 +39,18 @@ impl OnlyCopies {
         let unshown = wal.partitions().filter(|id| id.has_keys() && !ring.holds_alone(me, *id));
         let all: BTreeSet<_> = unshown.filter(|id| may_be_only(*id)).collect();
         let with_gap = all.intersection(wal.with_gaps()).copied().collect();
-        Self { all, with_gap, known_at }
+        let is_shown = |id| ring.epoch() > Epoch(0) && ring.has(id) && ring.holds_alone(me, id);
+        let gaps = wal.with_gaps().iter().copied();
+        let shown_with_gap = gaps.filter(|id| id.has_keys() && is_shown(*id)).collect();
+        Self { all, with_gap, shown_with_gap, known_at }
     }
 
     /// An only copy that would lose keys in a start without `accept_loss`.
     pub(super) fn lost(&self, found: &Recovered, events: &[Event]) -> Option<PartitionId> {
         let is_hit = |id| events.iter().any(|event| event.may_damage(id));
         let lost = self.all.iter().copied().filter(|id| is_hit(*id) || self.with_gap.contains(id));
+        let is_damaged = |id: &_| found.partitions.get(id).is_some_and(|own| own.damaged);
+        let lost = lost.chain(self.shown_with_gap.iter().copied().filter(is_damaged));
         // An unused replica has probably moved away, so the error names a used one.
         lost.max_by_key(|id| found.partitions.get(id).is_some_and(RecoveredPartition::was_used))
     }

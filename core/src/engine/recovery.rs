@@ -60,8 +60,6 @@ pub struct Recovery {
     loaded: Loaded,
     /// Whether a loss is accepted, and the ring is not known yet.
     salvages_all: bool,
-    /// Whether the engine accepts losses after its recovery too.
-    accepts_later_loss: bool,
 }
 
 impl Recovery {
@@ -79,24 +77,13 @@ impl Recovery {
             engine: config.engine,
             engines: config.engines,
         };
-        let accepts_later_loss = config.accept_loss;
-        config.accept_loss |= config.salvages;
+        config.salvages |= config.accept_loss;
         let mut wal = WalRecovery::new(identity, config.limits.segment_bytes, listing);
         wal.synced_end = config.synced_end;
-        let wal = if config.accept_loss { wal.salvaging() } else { wal };
+        let wal = if config.salvages { wal.salvaging() } else { wal };
         let loaded = Loaded::default();
-        let salvages_all = config.accept_loss;
-        Self {
-            config,
-            first,
-            me,
-            seed,
-            wal,
-            begins_with: None,
-            loaded,
-            salvages_all,
-            accepts_later_loss,
-        }
+        let salvages_all = config.salvages;
+        Self { config, first, me, seed, wal, begins_with: None, loaded, salvages_all }
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -240,7 +227,7 @@ impl Recovery {
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);
-        let mut leftovers = if config.accept_loss {
+        let mut leftovers = if config.salvages {
             only_copies.await_ring((config.node, &ring), (&mut found, &loaded), &out.events)
         } else if let Some(id) = only_copies.lost(&found, &out.events) {
             return Err(WalError::Lost(id));
@@ -280,10 +267,9 @@ impl Recovery {
         // Release 0.7 has recorded no only copies.
         let (_, term) = follower.record_of(&ring);
         let is_unrecorded = record::only_copy_at(term) > only_copies.known_at;
-        if (config.accept_loss || is_unrecorded) && ring.epoch() > Epoch(0) {
+        if (config.salvages || is_unrecorded) && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
-        let config = EngineConfig { accept_loss: self.accepts_later_loss, ..config };
         Ok(assemble(config, (ring, follower, users), rng, partitions, wal, now))
     }
 }

@@ -141,7 +141,7 @@ impl Restore {
             read.crdt.forget_seen();
             read.is_filled = false;
             read.snapshots = Snapshots::salvage();
-        } else if config.accept_loss && found.damaged && found.snapshot.is_some() {
+        } else if config.salvages && found.damaged && found.snapshot.is_some() {
             // Damage may have hit only the footer. An ordinary start would refuse that file too.
             read.snapshots = Snapshots::salvage();
         }

@@ -66,6 +66,8 @@ crate::coverage::tally::counted! {
         WaitDisturbed,
         /// The model does not know all notifications between two markers.
         UnknownNotifications,
+        /// A write has left a hash only expired fields, which the model has dropped already.
+        ExpiredFieldsLeft,
         /// The model was unsure of a partition at the moment of a backup.
         UnknownBackup,
         /// The keys of a leader changed in the turn in which it chose victims.

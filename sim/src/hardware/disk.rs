@@ -35,6 +35,8 @@ pub(crate) struct Disk {
     /// one, which claims less.
     pub(crate) synced_end: Option<SyncedEnd>,
     copied_end: Option<SyncedEnd>,
+    /// Whether it has the file `accepted-loss`, and no damage that this file does not list.
+    pub(crate) has_accepted_loss: bool,
     /// Whether durable bytes were changed, other than by appending, since the last call of
     /// [`Disk::has_changed`].
     changed: bool,
@@ -273,6 +275,7 @@ impl Disk {
         self.was_damaged = true;
         self.retained = Retained::default();
         self.synced_end = None;
+        self.has_accepted_loss = false;
         self.files.clear();
         self.removed.clear();
     }
@@ -315,6 +318,7 @@ impl Disk {
         rng: &mut Rng,
         is_wanted: impl Fn(FileId) -> bool,
     ) -> Option<(FileId, u64)> {
+        self.has_accepted_loss = false;
         if how == Damage::OldCopy
             && let Some((newest, end)) = self.synced_end.map(SyncedEnd::place)
             && is_wanted(newest)

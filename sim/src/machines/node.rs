@@ -238,6 +238,13 @@ impl Thread {
         self.disk.synced_end = latest.or(self.disk.synced_end);
     }
 
+    pub(crate) fn forget_saved_loss(&mut self) {
+        let is_saved = |engine: &Engine| !engine.has_unsaved_loss();
+        if self.disk.has_accepted_loss && self.engine.as_ref().is_some_and(is_saved) {
+            self.disk.has_accepted_loss = false;
+        }
+    }
+
     pub(super) fn new(nodes: usize) -> Self {
         Self {
             partial: vec![Vec::new(); nodes],

@@ -2,6 +2,7 @@
 
 use super::parse::Parsed;
 use crate::coverage::Situation;
+use crate::coverage::excuse::Excuse;
 use crate::coverage::rare::Rare;
 use crate::coverage::tally::Tally;
 use crate::world::World;
@@ -10,13 +11,16 @@ use crate::world::World;
 pub(super) enum State {
     Situation(Situation),
     Rare(Rare),
+    Excused(Excuse),
 }
 
 impl State {
     pub(super) fn named(name: &str) -> Parsed<Self> {
         let situation = Situation::ALL.into_iter().find(|it| format!("{it:?}") == name);
         let rare = Rare::ALL.into_iter().find(|it| format!("{it:?}") == name);
+        let excuse = Excuse::ALL.into_iter().find(|it| format!("{it:?}") == name);
         let state = situation.map(Self::Situation).or(rare.map(Self::Rare));
+        let state = state.or(excuse.map(Self::Excused));
         state.ok_or_else(|| format!("unknown state `{name}`"))
     }
 
@@ -24,6 +28,7 @@ impl State {
         match self {
             Self::Situation(situation) => world.counts.coverage.count(situation) > 0,
             Self::Rare(rare) => Tally::of_run().rare[rare as usize] > 0,
+            Self::Excused(excuse) => Tally::of_run().excuses[excuse as usize] > 0,
         }
     }
 }

@@ -5,7 +5,7 @@ use driftless_core::ids::Keyspace;
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::rng::{Rng, Seed};
 use driftless_core::wal::WalError;
-use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery, Span};
+use driftless_core::{EngineId, Event, FileContent, NodeId, Now, Recovery, Span};
 
 use crate::check::Moment;
 use crate::check::model::database::indexes::INDEXED;
@@ -100,6 +100,7 @@ impl World {
         let has_joined = machine.has_grown || (has_cofounders && !config.accept_loss);
         let first = if has_joined { first.for_newcomer() } else { first };
         let me = self.options.elastic.member(config.node);
+        let accepts_loss = config.accept_loss;
         let mut recovery = Recovery::new(config, (first, me), seed, &listing);
         let mut refused = None;
         let mut chunks = Rng::new(seed, CHUNKS);
@@ -127,6 +128,9 @@ impl World {
                 self.findings.eventual.recovered(at, id, &engine);
                 // The last process may have written a ring, and ended before it followed it.
                 let unseen = self.machines.rings.lacks(engine.ring().epoch());
+                let is_loss =
+                    |it: &_| matches!(it, Event::Damaged { .. } | Event::LossAccepted { .. });
+                state.disk.has_accepted_loss |= accepts_loss && out.events.iter().any(is_loss);
                 state.worker.padding = engine.padding();
                 state.engine = Some(engine);
                 if unseen {
@@ -153,6 +157,7 @@ impl World {
         config.shortest_lease =
             (config.timing.lease == Timing::default().lease).then_some(SHORTEST_LEASE);
         config.synced_end = self.machines.nodes[node].threads[thread].disk.synced_end;
+        config.salvages = self.machines.nodes[node].threads[thread].disk.has_accepted_loss;
         // Most runs of a node keep their names in order, so a page has steps of both kinds.
         let run = node + self.machines.nodes[node].boot as usize;
         if self.options.workload.ordered_names && !run.is_multiple_of(4) {

@@ -266,6 +266,7 @@ impl World {
         let malformed = self.note_events(node, thread, &out.events);
         self.nemesis.watch_engine(node, thread, &mut context!(self));
         self.machines.nodes[node].threads[thread].store_synced_end();
+        self.machines.nodes[node].threads[thread].forget_saved_loss();
         if !out.disk.ops.is_empty() {
             self.nemesis.watch_append(node, &mut context!(self));
             context!(self).carry_out_disk(node, thread, &out.disk);

@@ -140,12 +140,13 @@ fn only_an_exact_expectation_rejects_a_longer_answer() {
 
 /// No file of `scenarios/` can show this, because a start that is refused ends a run.
 #[test]
-fn a_plain_start_without_a_ring_refuses_to_drop_an_only_copy() {
+fn a_plain_start_refuses_to_drop_an_only_copy() {
     let stories = [
         ("only_copy_without_a_ring", 3, 1),
         ("later_copy_without_a_ring", 3, 2),
         ("lowered_factor_without_a_ring", 1, 1),
         ("lowered_factor_and_a_gap", 1, 1),
+        ("gap_before_a_lowered_factor", 1, 1),
         ("eventual_only_copy_without_a_ring", 1, 2),
         ("stale_ring_and_a_second_start", 1, 2),
     ];

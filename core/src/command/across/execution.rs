@@ -9,7 +9,9 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::across::call::{Action, Call, Command};
 use crate::command::across::pending::Pending;
-use crate::command::across::pipeline::{ONE_BY_ONE, first_behind_waiter, is_pipeline};
+use crate::command::across::pipeline_as_transaction::{
+    ONE_BY_ONE, first_behind_waiter, is_pipeline,
+};
 use crate::command::across::rounds::{Rounds, Terms, encode};
 use crate::command::across::spread::{Probe, spread};
 use crate::command::across::{UNAVAILABLE, may_cross};

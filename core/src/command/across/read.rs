@@ -14,7 +14,7 @@ use core::ops::Range;
 use crate::bytes::{put_bytes, put_u32};
 use crate::command::across::dependent::Dependent;
 use crate::command::across::horizons::{Horizon, Horizons, dated_replies};
-use crate::command::across::pipeline::is_pipeline;
+use crate::command::across::pipeline_as_transaction::is_pipeline;
 use crate::command::long::keys_of;
 use crate::command::merge::merge;
 use crate::command::operation::names_its_keys;

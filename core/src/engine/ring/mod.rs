@@ -105,6 +105,11 @@ impl RingFollower {
         self.saving.iter().chain(&self.next).any(|ring| ring.epoch() == current.epoch())
     }
 
+    /// Whether a damaged replica waits for its ring.
+    pub(super) fn has_damaged_leftovers(&self) -> bool {
+        self.leftovers.values().any(|it| it.damaged)
+    }
+
     fn newest(&self, context: &Context<'_>) -> Epoch {
         self.next.as_ref().or(self.saving.as_ref()).unwrap_or(context.ring).epoch()
     }

@@ -259,7 +259,7 @@ impl Restore {
             || found.snapshot.as_ref().is_some_and(|(.., chunks)| !chunks.is_empty());
         let is_salvaged = has_holes && !alone && ring.votes_alone(config.node, id);
         let has_no_other_copy = alone || is_salvaged;
-        let given_up = damaged && config.accept_loss && has_no_other_copy;
+        let given_up = damaged && config.salvages && has_no_other_copy;
         if given_up {
             loss.entries = reading.add_with_gaps(&found.beyond);
             // A salvaged copy is saved only once it has won an election, and so added an entry.
@@ -307,7 +307,7 @@ impl Base {
         let is_alone = ring.holds_alone(me, self.id) && members.is_alone();
         // The receivers of a move may have nothing yet, and a start drops all behind the damage.
         let is_source = ring.votes_alone(me, self.id) && members.voters == [me];
-        let drops_data = is_source && self.raft.has_damaged_files && !config.accept_loss;
+        let drops_data = is_source && self.raft.has_damaged_files && !config.salvages;
         let has_no_other_copy = is_alone || drops_data;
         // A salvaged replica has accepted its loss, and only waits for an election.
         let is_salvaged = self.raft.is_salvaged();

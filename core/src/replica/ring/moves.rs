@@ -63,7 +63,7 @@ impl Replica {
         context.wal.clear(id, &mut context.out.disk);
         let empty = RecoveredPartition { damaged: true, ..RecoveredPartition::default() };
         // It has no files to salvage, so it begins as any empty replica does.
-        let config = &EngineConfig { accept_loss: false, ..context.config.clone() };
+        let config = &EngineConfig { salvages: false, ..context.config.clone() };
         let mut replica = Self::recover(id, config, context.ring, &empty, context.now);
         replica.base.raft.deleted_at = deleted_at;
         // Long commands of the earlier replica may still run. They have lower numbers.

@@ -14,6 +14,7 @@ use crate::check::model::database::indexes::is_definition;
 use crate::check::model::database::{Database, Place, Value};
 use crate::check::observe::Moment;
 use crate::check::watch_guarantees::show;
+use crate::coverage::excuse::Excuse;
 
 /// Judges the write of a step, unless the replica has forgotten its changes.
 pub(super) fn check(log: &Log, step: usize, version: u64, store: &Store) -> Result<(), String> {
@@ -75,9 +76,12 @@ fn ends_with_expired_fields(edit: &Change<'_>, log: &Log, step: usize, store: &S
         it.key == edit.key || it.kind == Cleared && it.key.keyspace == edit.key.keyspace
     };
     let mut later = store.changes().since(edit.version).into_iter().flatten();
-    edit.kind == Edited
-        && log.steps[..step].array_windows().any(expires_field)
-        && (store.get(edit.key).is_some() || later.any(follows))
+    let has_key = |[_, (_, after)]: &&[(Moment, State); 2]| after.database.get(&place).is_some();
+    let mut since_creation = log.steps[..step].array_windows().rev().take_while(has_key);
+    let is_left = edit.kind == Edited
+        && since_creation.any(expires_field)
+        && (store.get(edit.key).is_some() || later.any(follows));
+    Excuse::ExpiredFieldsLeft.count_if(is_left)
 }
 
 fn place_of(change: &Change<'_>) -> Place {
