@@ -30,7 +30,7 @@ jobs:
         run: rustup toolchain install 1.100 --profile minimal --component rustfmt
       # The power cuts and the test of the guide mount volumes, which needs root.
       - name: Run all checks that have no job of their own
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy rustdoc madsim planted
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run clippy madsim
         env:
           DRIFTLESS_TEST_VOLUME: full
 

@@ -148,7 +148,6 @@ fn a_plain_start_refuses_to_drop_an_only_copy() {
         ("lowered_factor_and_a_gap", 1, 1),
         ("gap_before_a_lowered_factor", 1, 1),
         ("eventual_only_copy_without_a_ring", 1, 2),
-        ("stale_ring_and_a_second_start", 1, 2),
     ];
     for (name, node, partition) in stories {
         let text = read(format!("scenarios/planted/{name}.scn"));

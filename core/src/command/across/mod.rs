@@ -7,7 +7,7 @@
 //!   `all_keys`, some for a `derived` value or an `excerpt`.
 //! * At all replicas: the `operations` of the logs, which apply a `write_set`.
 //! * At the client's engine: a `read` needs no locks, thanks to its `horizons`. A `dependent` one
-//!   makes the same calls. Commands in a row form one too: `pipeline_as_transaction`.
+//!   makes the same calls. Commands in a row form a `pipeline_as_transaction`.
 
 mod all_keys;
 mod batch;

@@ -6,7 +6,7 @@ mod founding;
 mod joining;
 mod lost_disks;
 mod old_copies;
-mod only_copy;
+pub(crate) mod only_copy;
 mod outages;
 mod pages;
 mod returning;

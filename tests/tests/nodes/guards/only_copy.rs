@@ -45,9 +45,9 @@ fn damage(cluster: &Cluster, node: usize, key: usize) {
 
 /// Flips a bit in each file of the ring.
 fn damage_ring(cluster: &Cluster, node: usize) {
-    let prefix = format!("snapshot-{}-", u32::MAX);
+    let partition = format!("-{}-", u32::MAX);
     for entry in fs::read_dir(cluster.data_dir(node).join("engine-0")).unwrap().flatten() {
-        if entry.file_name().to_string_lossy().starts_with(&prefix) {
+        if entry.file_name().to_string_lossy().contains(&partition) {
             let mut bytes = fs::read(entry.path()).unwrap();
             bytes[20] ^= 1;
             fs::write(entry.path(), bytes).unwrap();
@@ -153,13 +153,18 @@ fn an_accepted_loss_outlasts_a_crash_and_excuses_no_further_damage() {
 
 #[test]
 fn a_node_without_its_ring_keeps_a_replica_that_has_become_the_only_one() {
-    let mut cluster = Cluster::start(3, &["--partitions=1"]);
+    let cluster = Cluster::start(3, &["--partitions=1"]);
     let founded = ring::settled(&cluster, 1).epoch();
     let mut client = connect(&cluster.url(0)).unwrap();
     cmd("RING").arg(&["SET", "factor", "1"]).exec(&mut client).unwrap();
     let layout = ring::settled(&cluster, founded + 1);
     let only = (0..3).find(|at| layout.held(*at) == [1]).unwrap();
     write(&cluster, 0..40);
+    check_damage_with_ring(cluster, only);
+}
+
+/// Damages the ring of a node, and its only copy of the keys 0 to 39.
+pub(crate) fn check_damage_with_ring(mut cluster: Cluster, only: usize) {
     cluster.kill(only);
     damage(&cluster, only, 5);
     damage_ring(&cluster, only);

@@ -4,8 +4,9 @@
 use std::process::Command;
 
 use driftless_core::WallTime;
-use driftless_tests::cluster::Cluster;
+use driftless_tests::cluster::{Cluster, until};
 
+use crate::guards::only_copy::check_damage_with_ring;
 use crate::redis_server::Dir;
 use crate::releases::contents::{check, check_undo, contents, contents_at, exported, loaded};
 use crate::releases::{Unpacked, sample};
@@ -36,6 +37,15 @@ fn three_nodes_are_exported_and_finish_their_upgrade() {
     let unpacked = Unpacked::new("0.7.0/three-nodes", &nodes);
     assert_eq!(exported(&unpacked, &["node1", "node2", "node3"]), THREE_NODES);
     check(&unpacked, 3, THREE_NODES);
+}
+
+#[test]
+fn the_first_start_records_an_only_copy() {
+    let unpacked = Unpacked::new("0.7.0/one-copy", &[]);
+    let cluster = Cluster::start_on(Some(&unpacked.0), 3, &[]);
+    let old_ring = cluster.data_dir(0).join(format!("engine-0/snapshot-{}-7.snap", u32::MAX));
+    until("the ring is stored again", || (!old_ring.exists()).then_some(()));
+    check_damage_with_ring(cluster, 0);
 }
 
 #[test]
