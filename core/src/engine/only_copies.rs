@@ -71,7 +71,7 @@ impl OnlyCopies {
             // A deleted replica looks like one that has lost all, but must not lead term 1 again.
             let is_blank = id != PartitionId::RING && !own.was_used();
             let may_be_deleted = has_lost_ring && is_blank && ring.holds_alone(me, id);
-            // A replica that is built has no holes.
+            // The data of a replica that is built is no longer in `found`.
             may_be_deleted || (self.all.contains(&id) && !loaded.consensus.contains_key(&id))
         };
         found.partitions.extract_if(.., |id, own| own.damaged && waits(*id, own)).collect()

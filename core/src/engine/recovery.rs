@@ -264,7 +264,7 @@ impl Recovery {
         found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && own.was_used());
         leftovers.append(&mut found.partitions);
         let mut follower = RingFollower::new(me, leftovers, only_copies.known_at);
-        // Release 0.7 has recorded no only copies.
+        // A record that release 0.7 wrote lacks the epoch of an only copy.
         let (_, term) = follower.record_of(&ring);
         let is_unrecorded = record::only_copy_at(term) > only_copies.known_at;
         if (config.salvages || is_unrecorded) && ring.epoch() > Epoch(0) {

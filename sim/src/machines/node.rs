@@ -58,8 +58,9 @@ pub(crate) struct Node {
     pub(crate) first_boot: u32,
     /// Whether it is shutting down gracefully.
     pub(crate) retiring: bool,
-    /// Whether its directory shows that it has had a ring, and that one had more than the founders.
+    /// Whether its directory shows that it has had a ring.
     pub(crate) was_founded: bool,
+    /// Whether it has seen a member that is no founder.
     pub(crate) has_grown: bool,
     /// Whether it starts although its disk has lost data.
     pub(crate) accepts_loss: bool,
