@@ -445,7 +445,7 @@ impl<'s> View<'s> {
     }
 
     /// The value of a key, by the time of the log. Counts nothing.
-    #[inline]
+    #[inline(always)]
     pub(super) fn peek(&self, name: &[u8]) -> Result<Option<Value<'s>>, Stop<'static>> {
         let Some(value) = self.store.get(self.key(name)) else { return Ok(None) };
         self.reading.sees(value).map(|sees| sees.then_some(value))

@@ -1,9 +1,11 @@
 //! How a command is spread over the partitions, and how the replies of its parts become one.
 
+use core::mem::discriminant;
+
 use crate::command::channels::ChannelKind;
 
 /// Which partitions a command asks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Eq)]
 pub enum Scope {
     /// None: the session answers (see `connection`).
     Connection,
@@ -41,6 +43,22 @@ pub enum Scope {
     WriteUsers,
     /// Changes the ring, which partition 0 keeps. Some of these commands are internal.
     WriteRing,
+}
+
+impl PartialEq for Scope {
+    /// A GET compares its scope ten times. The derived function stays a call.
+    #[inline(always)]
+    fn eq(&self, other: &Self) -> bool {
+        match (other, self) {
+            (Self::SplitRead(a), Self::SplitRead(b))
+            | (Self::SplitWrite(a), Self::SplitWrite(b))
+            | (Self::EveryRead(a), Self::EveryRead(b))
+            | (Self::EveryWrite(a), Self::EveryWrite(b)) => a == b,
+            (Self::Subscribe(a), Self::Subscribe(b))
+            | (Self::Unsubscribe(a), Self::Unsubscribe(b)) => a == b,
+            _ => discriminant(self) == discriminant(other),
+        }
+    }
 }
 
 /// How the replies of several partitions or engines become one reply.

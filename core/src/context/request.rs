@@ -63,6 +63,7 @@ impl StoredRequest {
 pub(crate) type Caller = (Option<EngineId>, ClientId, u32);
 
 /// Whether a command changes anything.
+#[inline]
 pub(crate) fn writes(spec: &Spec) -> bool {
     matches!(
         spec.scope,

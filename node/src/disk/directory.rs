@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use driftless_core::config::SyncedEnd;
 use driftless_core::ring::Level;
@@ -21,7 +22,7 @@ use super::names::{file_name, parse_name};
 use super::past::is_ring;
 use super::private::{create_directory, private_file};
 use super::retention::Retention;
-use super::set_aside::set_aside;
+use super::set_aside::{has_files_aside, set_aside};
 use super::sweeper::{Job, Sweeper};
 use super::synced::{HadLog, SyncedFile};
 use super::{Disk, is_damage};
@@ -354,6 +355,8 @@ impl Disk for Directory {
         }
         let headroom = free.saturating_add(used + self.retention.bytes());
         self.prune_retained(headroom, used);
+        let has_some = self.path.parent().is_some_and(has_files_aside);
+        self.retention.ledger.has_files_aside.store(has_some, Ordering::Relaxed);
         Ok(headroom)
     }
 

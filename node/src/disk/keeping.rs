@@ -28,6 +28,10 @@ pub struct Keeping {
 }
 
 impl Keeping {
+    /// The names of the settings. A node that starts without one of them keeps its last value.
+    pub const NAMES: [&str; 4] =
+        ["retention-s", "flush-retention-s", "backup-keep", "backup-keep-daily"];
+
     /// What the last start in a data directory has used.
     pub fn read(path: &Path) -> Result<Self, NodeError> {
         let problem = |why: &str| NodeError::Directory {
@@ -52,13 +56,9 @@ impl Keeping {
 
     /// The names and values of the settings.
     pub fn listed(self) -> impl Iterator<Item = (&'static str, u32)> {
-        let all = [
-            ("retention-s", self.retention_s),
-            ("flush-retention-s", self.flush_retention_s),
-            ("backup-keep", self.backup_keep),
-            ("backup-keep-daily", self.backup_keep_daily),
-        ];
-        all.into_iter().filter_map(|(name, value)| Some((name, value?)))
+        let values =
+            [self.retention_s, self.flush_retention_s, self.backup_keep, self.backup_keep_daily];
+        Self::NAMES.into_iter().zip(values).filter_map(|(name, value)| Some((name, value?)))
     }
 
     pub(crate) fn of(own: &Own) -> Self {

@@ -56,7 +56,6 @@ pub use private::{create_directory, hold_new_files, private_draft, private_file}
 pub(crate) use reader::FileReader;
 pub(crate) use retention::Ledger;
 pub use retention::Retention;
-pub(crate) use set_aside::has_files_aside;
 pub use spare::restore_identity;
 pub(crate) use stopped::Stopped;
 pub use stopped::{Owner, directories_in};

@@ -16,7 +16,7 @@ use super::{IDENTITY, create_directory, engine_folder, file_name, parse_name, sy
 const SET_ASIDE: &str = "set-aside";
 
 /// Whether a node keeps any such directory.
-pub(crate) fn has_files_aside(data_dir: &Path) -> bool {
+pub(super) fn has_files_aside(data_dir: &Path) -> bool {
     fs::read_dir(data_dir.join(SET_ASIDE)).is_ok_and(|mut entries| entries.next().is_some())
 }
 

@@ -135,7 +135,8 @@ fn a_node_that_starts_with_other_variables_is_noticed() {
             String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
         )
     };
-    let first = [("DRIFTLESS_PASSWORD", "right"), ("DRIFTLESS_MAXMEMORY", "50mb")];
+    let remembered = ("DRIFTLESS_RETENTION_S", "60");
+    let first = [("DRIFTLESS_PASSWORD", "right"), ("DRIFTLESS_MAXMEMORY", "50mb"), remembered];
     assert!(run(&format!("cluster start --detach --first-port {port}"), &first).0);
     assert!(run("cluster stop 1", &first).0);
     let errors = run(&format!("cli -p {} info errorstats", port + 1), &first).1;
@@ -144,6 +145,7 @@ fn a_node_that_starts_with_other_variables_is_noticed() {
     assert!(!is_started && said.contains("rejects DRIFTLESS_PASSWORD"), "{said}");
     let (is_started, said) = run("cluster start 1", &first[..1]);
     assert!(is_started && said.contains("DRIFTLESS_MAXMEMORY is not set here"), "{said}");
+    assert!(!said.contains(remembered.0), "{said}");
 }
 
 #[test]

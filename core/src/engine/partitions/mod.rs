@@ -62,7 +62,7 @@ impl Partitions {
     }
 
     /// A partition of this engine. Adds it to the list if it is missing.
-    #[inline]
+    #[inline(always)]
     pub(super) fn open(
         &mut self,
         id: PartitionId,

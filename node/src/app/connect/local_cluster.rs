@@ -207,7 +207,10 @@ impl LocalCluster {
         let mut given: Vec<_> = names.filter(is_for_nodes).collect();
         given.sort();
         if self.nodes.iter().any(LocalNode::is_running) {
-            for name in self.variables.iter().filter(|name| !given.contains(name)) {
+            let remembered = Keeping::NAMES.map(|name| find(name).variable);
+            let lacks =
+                |name: &&String| !given.contains(name) && !remembered.contains(&name.as_str());
+            for name in self.variables.iter().filter(lacks) {
                 eprintln!("{name} is not set here, but it was for the nodes that run");
             }
         } else {

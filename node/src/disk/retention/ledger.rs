@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
@@ -31,6 +32,8 @@ pub(crate) struct Ledger {
     facts: Mutex<Facts>,
     /// A simulated disk has none.
     file: Option<Mutex<PathBuf>>,
+    /// What a disk worker has last seen. A request must not wait for a stalled disk.
+    pub(crate) has_files_aside: AtomicBool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -65,7 +68,8 @@ impl Ledger {
         };
         let stored = fs::read(&file).ok().and_then(parse);
         let new = Facts { unbroken_from_ms: from.0, is_unsaved: true, ..Facts::default() };
-        let ledger = Self { facts: Mutex::new(stored.unwrap_or(new)), file: Some(file.into()) };
+        let facts = Mutex::new(stored.unwrap_or(new));
+        let ledger = Self { facts, file: Some(file.into()), ..Self::default() };
         ledger.save();
         ledger
     }

@@ -293,7 +293,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
     });
     add_cpu(context, &mut stats);
     stats["indexes"] = json!(context.status.indexes.facts());
-    stats["has_files_aside"] = crate::disk::has_files_aside(&context.settings.own.data_dir).into();
+    stats["has_files_aside"] = ledger.has_files_aside.load(Ordering::Relaxed).into();
     stats["undos"] = json!(ledger.undos());
     stats["page_clients"] = context.status.page_clients.addresses().len().into();
     stats["now_ms"] = crate::system::clock::wall().0.into();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use clap::ValueEnum;
+use driftless::disk::Keeping;
 use driftless::settings::find;
 use driftless_core::headroom::Occupancy;
 
@@ -24,9 +25,6 @@ const LONGEST_ELECTION_MS: u64 = 10_000;
 /// From the weakest on.
 const SYNCS: [&str; 3] = ["never", "interval", "always"];
 const ACKS: [&str; 4] = ["local", "reachable", "majority", "all"];
-/// A node that starts without one of these keeps its last value.
-const REMEMBERED: [&str; 4] =
-    ["backup-keep", "backup-keep-daily", "flush-retention-s", "retention-s"];
 
 /// A setting, its harm, whether a change from one value to another does that, and how.
 type Rule = (&'static str, Harm, fn(&str, &str) -> bool, &'static str);
@@ -130,7 +128,7 @@ pub(super) fn of_settings(machine: &Machine, after: &Variables) -> Vec<Cost> {
     let mut costs = Vec::new();
     for (name, harm, does_harm, how) in RULES {
         let [old, new] = [&before, after].map(|it| setting_in(it, name));
-        let is_moot = new.is_none() && REMEMBERED.contains(&name)
+        let is_moot = new.is_none() && Keeping::NAMES.contains(&name)
             || name.starts_with("backup") && !has_backups;
         let [from, to] = [&before, after].map(|it| value_of(it, name));
         if machine.data.is_some()
