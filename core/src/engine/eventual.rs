@@ -61,7 +61,7 @@ impl Partitions {
                 context.out.events.push(Event::Corrupt { partition: id });
             }
             if found.has_holes() && ring.holds_alone(config.node, id) {
-                let (entries, chunks) = count_gaps(&found, 0);
+                let (entries, chunks) = found.count_gaps(0);
                 context.out.events.push(Event::LossAccepted { partition: id, entries, chunks });
             }
         }
@@ -111,21 +111,12 @@ pub(super) fn recover(
             if !config.salvages {
                 return Err(WalError::Lost(id));
             }
-            let (entries, chunks) = own.as_ref().map_or((0, 0), |own| count_gaps(own, taken));
+            let (entries, chunks) = own.as_ref().map_or((0, 0), |own| own.count_gaps(taken));
             events.push(Event::LossAccepted { partition: id, entries, chunks });
         }
         partitions.extend(own.map(|_| Partition::of_eventual(id, eventual)));
     }
     Ok(partitions)
-}
-
-/// The numbers of entries and of snapshot chunks that cannot be read. The entries up to `taken`
-/// are loaded already.
-fn count_gaps(own: &RecoveredPartition, taken: u64) -> (u64, u32) {
-    let (before, chunks) = own.snapshot.as_ref().map_or((0, &[][..]), |it| (it.0.0, &it.2));
-    let read = before.max(taken) + (own.entries.len() + own.beyond.len()) as u64;
-    let entries = own.beyond.iter().last().map_or(0, |(_, last, _)| last.0 - read);
-    (entries, chunks.iter().filter(|chunk| chunk.is_empty()).count() as u32)
 }
 
 /// Whether this engine takes the messages of an eventual partition.

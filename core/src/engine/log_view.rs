@@ -2,6 +2,7 @@
 
 use crate::config::{Fsync, SyncedEnd};
 use crate::engine::Engine;
+use crate::event::Event;
 use crate::wal::Padding;
 
 impl Engine {
@@ -22,6 +23,15 @@ impl Engine {
     /// The same for a driver that stops, once it has carried out all writes and synced all files.
     pub fn final_synced_end(&self) -> Option<SyncedEnd> {
         self.shared.wal.end_after_sync()
+    }
+
+    /// The losses of salvaged replicas that wait for their ring. The engine reports such an event
+    /// only once a ring shows that no other node can repair the replica.
+    pub fn waiting_losses(&self) -> impl Iterator<Item = Event> {
+        self.ring.salvaged().map(|(&partition, copy)| {
+            let (entries, chunks) = copy.count_gaps(0);
+            Event::LossAccepted { partition, entries, chunks }
+        })
     }
 
     /// Whether the engine has accepted or repaired a loss, and its disk does not show that yet.

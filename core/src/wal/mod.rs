@@ -280,4 +280,13 @@ impl RecoveredPartition {
     pub(crate) fn has_holes(&self) -> bool {
         self.is_salvaged || !self.beyond.is_empty()
     }
+
+    /// The numbers of entries and of snapshot chunks that cannot be read. The entries up to `taken`
+    /// are loaded already.
+    pub(crate) fn count_gaps(&self, taken: u64) -> (u64, u32) {
+        let (before, chunks) = self.snapshot.as_ref().map_or((0, &[][..]), |it| (it.0.0, &it.2));
+        let read = before.max(taken) + (self.entries.len() + self.beyond.len()) as u64;
+        let entries = self.beyond.iter().last().map_or(0, |(_, last, _)| last.0 - read);
+        (entries, chunks.iter().filter(|chunk| chunk.is_empty()).count() as u32)
+    }
 }

@@ -218,10 +218,11 @@ impl StartingEngine {
         let refusal =
             |problem| NodeError::Log { path: settings.own.data_dir.clone(), engine: id.0, problem };
         let (engine, outputs) = recover(plan, disk, &mut clock, recorder).map_err(refusal)?;
+        let found: Vec<_> = outputs.events.iter().cloned().chain(engine.waiting_losses()).collect();
         if settings.accept_loss {
-            loss.accept(&outputs.events);
+            loss.accept(&found);
         } else {
-            loss.check(&outputs.events).map_err(refusal)?;
+            loss.check(&found).map_err(refusal)?;
             self.repair
                 .wait(id, engine.ring(), disk, &outputs.events, &status)
                 .await

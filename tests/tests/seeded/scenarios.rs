@@ -148,6 +148,7 @@ fn a_plain_start_refuses_to_drop_an_only_copy() {
         ("lowered_factor_and_a_gap", 1, 1),
         ("gap_before_a_lowered_factor", 1, 1),
         ("eventual_only_copy_without_a_ring", 1, 2),
+        ("two_starts_without_a_ring", 4, 4),
     ];
     for (name, node, partition) in stories {
         let text = read(format!("scenarios/planted/{name}.scn"));

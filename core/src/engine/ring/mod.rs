@@ -110,6 +110,11 @@ impl RingFollower {
         self.leftovers.values().any(|it| it.damaged)
     }
 
+    /// The replicas that wait for their ring, and in which salvage has read beyond damage.
+    pub(super) fn salvaged(&self) -> impl Iterator<Item = (&PartitionId, &RecoveredPartition)> {
+        self.leftovers.iter().filter(|(_, copy)| copy.has_holes())
+    }
+
     fn newest(&self, context: &Context<'_>) -> Epoch {
         self.next.as_ref().or(self.saving.as_ref()).unwrap_or(context.ring).epoch()
     }

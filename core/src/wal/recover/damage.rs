@@ -57,9 +57,12 @@ impl WalRecovery {
         let new_damage = self.add_new_holes();
         self.scans.retain(&self.replayed);
         let now = Position { segment: self.next_number(), offset: 0 };
-        for replay in self.partitions.values_mut() {
+        for (&id, replay) in &mut self.partitions {
             replay.damaged |= new_damage;
-            replay.drop_without_snapshot(now);
+            // Until a ring is stored again, only the record of the lost one tells of only copies.
+            if id != PartitionId::RING_COPY {
+                replay.drop_without_snapshot(now);
+            }
             replay.entries.retain(|entry| entry.position.segment >= self.known.oldest);
         }
         new_damage

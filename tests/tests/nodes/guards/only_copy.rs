@@ -151,8 +151,8 @@ fn an_accepted_loss_outlasts_a_crash_and_excuses_no_further_damage() {
     assert_eq!(missing(&cluster, 0, 0..40), [5]);
 }
 
-#[test]
-fn a_node_without_its_ring_keeps_a_replica_that_has_become_the_only_one() {
+/// Three nodes, of which only the returned one has the keys 0 to 39.
+fn with_lowered_factor() -> (Cluster, usize) {
     let cluster = Cluster::start(3, &["--partitions=1"]);
     let founded = ring::settled(&cluster, 1).epoch();
     let mut client = connect(&cluster.url(0)).unwrap();
@@ -160,7 +160,32 @@ fn a_node_without_its_ring_keeps_a_replica_that_has_become_the_only_one() {
     let layout = ring::settled(&cluster, founded + 1);
     let only = (0..3).find(|at| layout.held(*at) == [1]).unwrap();
     write(&cluster, 0..40);
+    (cluster, only)
+}
+
+#[test]
+fn a_node_without_its_ring_keeps_a_replica_that_has_become_the_only_one() {
+    let (cluster, only) = with_lowered_factor();
     check_damage_with_ring(cluster, only);
+}
+
+#[test]
+fn the_loss_of_a_replica_that_waits_for_its_ring_is_on_record() {
+    let (mut cluster, only) = with_lowered_factor();
+    (0..3).for_each(|at| cluster.kill(at));
+    damage(&cluster, only, 5);
+    damage_ring(&cluster, only);
+    cluster.set_founders(&["--partitions=1", "--accept-loss"]);
+    let before = cluster.log(only).len();
+    cluster.restart(only);
+    until("it has read its disk", || cluster.log(only)[before..].find("is ready for other nodes"));
+    cluster.kill(only);
+    let record = fs::read_to_string(cluster.data_dir(only).join("engine-0/accepted-loss")).unwrap();
+    assert!(record.contains("partition 1 lacks 1 entries and 0 chunks"), "{record}");
+
+    cluster.set_founders(&["--partitions=1"]);
+    (0..3).for_each(|at| cluster.restart(at));
+    assert_eq!(missing(&cluster, only, 0..40), [5]);
 }
 
 /// Damages the ring of a node, and its only copy of the keys 0 to 39.
