@@ -189,11 +189,15 @@ pub(crate) fn to_unsigned(number: f64) -> u64 {
 /// Lua's `%`.
 #[inline]
 pub(crate) fn modulo(left: f64, right: f64) -> f64 {
+    /// From here on, each `f64` is whole. So a sum with it is rounded to a whole number.
+    const WHOLE: f64 = (1_u64 << 52) as f64;
     let quotient = left / right;
     // Without SSE4.1, `floor` is a call.
-    let floor = if quotient > 0.0 && quotient < 1e18 {
-        quotient as i64 as f64
+    let floor = if quotient > 0.0 && quotient < WHOLE {
+        let nearest = quotient + WHOLE - WHOLE;
+        if nearest > quotient { nearest - 1.0 } else { nearest }
     } else {
+        core::hint::cold_path();
         libm::floor(quotient)
     };
     left - floor * right

@@ -1,6 +1,7 @@
 //! Tests that depend only on seeds: scenarios, the swarm, and decoders with damaged input.
 
 mod garbage;
+mod only_copies;
 mod records;
 mod scenarios;
 mod swarm;

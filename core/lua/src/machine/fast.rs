@@ -193,7 +193,8 @@ impl Inner<'_> {
     fn count(&mut self, base: Register, target: u32) -> Done {
         let [counter, limit, step] = [0, 1, 2].map(|at| self.get(base.wrapping_add(at)).float());
         let counter = counter + step;
-        if if step > 0.0 { counter <= limit } else { limit <= counter } {
+        let (low, high) = if step > 0.0 { (counter, limit) } else { (limit, counter) };
+        if low <= high {
             self.set(base, counter.into());
             self.set(base.wrapping_add(3), counter.into());
             self.pc = target as usize;
