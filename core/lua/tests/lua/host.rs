@@ -148,6 +148,13 @@ fn steps_and_memory_are_pinned() {
     );
 }
 
+#[test]
+fn a_remainder_is_exact_around_halves_and_the_last_fractions() {
+    let source = "local top = 2 ^ 52 \
+        return 0.5 % 1, 1.5 % 1, 2.75 % 1, 3 % 1, (top - 0.5) % 1, top % 1, (top + 1) % 1";
+    assert_eq!(outcome(source, Inputs::default()), "0.5 0.5 0.75 0 0.5 0 0");
+}
+
 /// The written programs use most instructions and builtins. So their sums pin the other prices.
 #[test]
 fn the_counts_of_the_written_programs_are_pinned() {
