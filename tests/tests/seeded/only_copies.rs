@@ -30,35 +30,38 @@ fn short_runs(rng: &mut Rng, node: &str, starts: &[&str]) -> String {
 
 fn story(seed: u64) -> String {
     let rng = &mut Rng::new(Seed::from_number(seed), 0);
-    let nodes = pick(rng, &[1, 3, 4, 4]);
-    let partitions = pick(rng, &[1, 4, 4]);
+    let nodes = pick(rng, &[1, 3, 4, 4, 4]);
     // The fourth node has no replica of partition 0, which would give it the ring.
-    let number = if rng.chance(1, 2) { nodes } else { rng.between(1, nodes) };
+    let number = if rng.chance(2, 3) { nodes } else { rng.between(1, nodes) };
     let node = &format!("n{number}");
     let is_lowered = nodes > 1 && rng.chance(2, 3);
     let (factor, lowering) =
         if is_lowered { ("", "client c1: RING SET factor 1\nrun 5s") } else { ("factor=1", "") };
-    let (eventual, before_first) = pick(rng, &[("", 0), ("eventual=0", partitions)]);
-    let snapshot = format!("p{}", before_first + rng.between(1, partitions));
-    let (sizes, file) = pick(rng, &[(ONLY_LOGS, "log"), (WITH_SNAPSHOTS, &snapshot)]);
+    let (eventual, before_first) = pick(rng, &[("", 0), ("eventual=0", nodes)]);
+    // The node has one of these partitions. Short runs leave segments without keys.
+    let snapshots: Vec<_> =
+        (1..=nodes).map(|id| format!("disk {node} rot p{}", before_first + id)).collect();
+    let segments = vec![format!("disk {node} rot log"); 3];
+    let (sizes, damage) = pick(rng, &[(ONLY_LOGS, &segments), (WITH_SNAPSHOTS, &snapshots)]);
+    let damage = damage.join("\n");
     let loss_of_ring = if rng.chance(4, 5) {
-        let runs = short_runs(rng, node, &["restart", "accept-loss"]);
+        let runs = short_runs(rng, node, &["restart", "restart", "accept-loss"]);
         format!("disk {node} rot p{}\n{runs}", PartitionId::RING_COPY.0)
     } else {
         String::new()
     };
     let interrupted = short_runs(rng, node, &["accept-loss"]);
     format!(
-        "cluster nodes={nodes} partitions={partitions} seed={seed} {factor} {eventual} {sizes}
+        "cluster nodes={nodes} partitions={nodes} seed={seed} {factor} {eventual} {sizes}
 run 1s
 {lowering}
-fill c1 199 keys of 200 bytes
+fill c1 199 keys of 1000 bytes
 run 1s
 watch-disks
 allow-forks
 power-cut all
 {loss_of_ring}
-disk {node} rot {file}
+{damage}
 {interrupted}
 accept-loss all
 run 8s
@@ -66,7 +69,7 @@ crash all
 restart all
 run 5s
 client c2: DBSIZE
-# The damage is within one sector, so at least 190 keys are readable.
+# The damage is within three sectors, so at least 190 keys are readable.
 expect c2 says 19
 "
     )
