@@ -189,7 +189,7 @@ pub(crate) fn to_unsigned(number: f64) -> u64 {
 /// Lua's `%`.
 #[inline]
 pub(crate) fn modulo(left: f64, right: f64) -> f64 {
-    /// From here on, each `f64` is whole. So a sum with it is rounded to a whole number.
+    /// No `f64` this large has a fraction, so adding it rounds to the nearest whole number.
     const WHOLE: f64 = (1_u64 << 52) as f64;
     let quotient = left / right;
     // Without SSE4.1, `floor` is a call.

@@ -46,7 +46,8 @@ pub enum Scope {
 }
 
 impl PartialEq for Scope {
-    /// A GET compares its scope ten times. The derived function stays a call.
+    /// Each command compares its scope many times, and the compiler does not inline the derived
+    /// function. Each variant with a field needs an arm here.
     #[inline(always)]
     fn eq(&self, other: &Self) -> bool {
         match (other, self) {

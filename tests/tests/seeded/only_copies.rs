@@ -38,9 +38,10 @@ fn story(seed: u64) -> String {
     let (factor, lowering) =
         if is_lowered { ("", "client c1: RING SET factor 1\nrun 5s") } else { ("factor=1", "") };
     let (eventual, before_first) = pick(rng, &[("", 0), ("eventual=0", nodes)]);
-    // The node has one of these partitions. Short runs leave segments without keys.
+    // The node has only one of these partitions.
     let snapshots: Vec<_> =
         (1..=nodes).map(|id| format!("disk {node} rot p{}", before_first + id)).collect();
+    // Each line damages a random segment, and those of short runs have no keys.
     let segments = vec![format!("disk {node} rot log"); 3];
     let (sizes, damage) = pick(rng, &[(ONLY_LOGS, &segments), (WITH_SNAPSHOTS, &snapshots)]);
     let damage = damage.join("\n");
@@ -69,7 +70,7 @@ crash all
 restart all
 run 5s
 client c2: DBSIZE
-# The damage is within three sectors, so at least 190 keys are readable.
+# The damage is within three sectors, so 190 to 199 keys are readable.
 expect c2 says 19
 "
     )

@@ -59,7 +59,7 @@ impl WalRecovery {
         let now = Position { segment: self.next_number(), offset: 0 };
         for (&id, replay) in &mut self.partitions {
             replay.damaged |= new_damage;
-            // Until a ring is stored again, only the record of the lost one tells of only copies.
+            // The next start needs the record of a lost ring to know that it has only copies.
             if id != PartitionId::RING_COPY {
                 replay.drop_without_snapshot(now);
             }

@@ -32,7 +32,7 @@ pub(crate) struct Ledger {
     facts: Mutex<Facts>,
     /// A simulated disk has none.
     file: Option<Mutex<PathBuf>>,
-    /// What a disk worker has last seen. A request must not wait for a stalled disk.
+    /// A disk worker keeps this current, so that no request waits for a stalled disk.
     pub(crate) has_files_aside: AtomicBool,
 }
 
